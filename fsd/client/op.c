@@ -219,8 +219,8 @@ void op_fail(struct op *op, int error)
         kernel_queue_note_timeout(op);
     if (req && op->on_fail)
         op->on_fail(op, error);
-    if (req && error == ESTALE)
-        *op_last_stale(op) = (struct stale_reply){op_pid(op), loop_now_ns(op->fs->loop)};
+    if (req && error == ESTALE && !op->has_added_retry)
+        op_add_retry(op);
     op->req = NULL;
     if (req && error > 0 && error < OP_ERRNO_COUNT)
         op->fs->ops->failed[error]++;

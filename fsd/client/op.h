@@ -13,6 +13,7 @@
 #include "fsd/client/store.h"
 #include "fsd/client/subscriber.h"
 #include "fsd/inode/name_lock.h"
+#include "fsd/inode/sharing.h"
 
 #define OPS_MAX 4096u /* kernel requests in progress; further ones fail with EAGAIN */
 
@@ -103,6 +104,8 @@ struct op {
     bool omits_value;                     /* the request omits the value (fsd/cache/cached_value.h) */
     bool needs_value;                     /* the omitted value was not cached */
     bool is_counted;                      /* the lookup count for its reply has been taken */
+    bool may_be_open;                     /* open(2) may have sent the request */
+    bool has_added_retry;                 /* the ESTALE that it is about to reply is in op_queues.retries */
     bool via_other_view;                  /* it came through a view other than the plain tree */
     uint64_t change;                      /* the number of its write in flight (op_queues.writes), or 0 */
     unsigned attempts;
@@ -131,7 +134,6 @@ struct op {
 };
 
 #define OP_ERRNO_COUNT 134 /* Linux has none above EHWPOISON */
-#define OP_STALE_SLOTS 251u
 
 /* All ops of a mount. */
 struct op_queues {
@@ -148,10 +150,7 @@ struct op_queues {
     struct loop_wake *told;
     uint64_t started;                /* for requests of the kernel */
     uint64_t failed[OP_ERRNO_COUNT]; /* of those, by errno */
-    struct stale_reply {
-        int32_t pid;
-        int64_t at_ns;
-    } stale_replies[OP_STALE_SLOTS]; /* the kernel retries a system call after its first ESTALE only */
+    struct open_retries retries;     /* every ESTALE of an op; the kernel retries a system call only once */
 };
 
 /* A local source of responses for reads while the store is unavailable. */
@@ -251,13 +250,17 @@ static inline int32_t op_pid(const struct op *op)
     return op->req ? (int32_t)fuse_req_ctx(op->req)->pid : 0;
 }
 
+/* Records that op's caller gets ESTALE. */
+static inline void op_add_retry(const struct op *op)
+{
+    const struct ino *i = op->parent ? op->parent : op->ino;
+    enum retried_call call = op->may_be_open ? RETRIED_WALK : RETRIED_OTHER;
+    struct slice key = op->ino && !op->parent ? ino_key(op->ino) : buf_slice(&op->key);
+
+    open_retries_add_call(&op->fs->ops->retries, call, key, op_pid(op), i ? i->id : 0, loop_now_ns(op->fs->loop));
+}
+
 /* Wakes the ops that wait for a revision, and fails those that a restore has overtaken. */
 extern const struct subscriber op_subscriber;
-
-/* Returns the slot for the last ESTALE of op's caller. It may hold that of another process. */
-static inline struct stale_reply *op_last_stale(const struct op *op)
-{
-    return &op->fs->ops->stale_replies[(uint32_t)op_pid(op) % OP_STALE_SLOTS];
-}
 
 #endif

@@ -63,8 +63,10 @@ static void on_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_
 {
     struct op *op = op_in_directory(req, parent, "create");
 
-    if (op)
-        view_ops_of(op->fs, op->parent->view)->create(op, name, fi, mode);
+    if (!op)
+        return;
+    op->may_be_open = true;
+    view_ops_of(op->fs, op->parent->view)->create(op, name, fi, mode);
 }
 
 static void on_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -108,9 +110,12 @@ static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *
     if (!op)
         return;
     op->fh = fi ? fh_of(fi) : NULL;
-    if (staleness_rejects_read(op->fs, op->ino->view) && op->ino->id != INO_ROOT && !ino_is_open(op->ino))
+    if (staleness_rejects_read(op->fs, op->ino->view) && op->ino->id != INO_ROOT && !ino_is_open(op->ino)) {
         reject_stale_read(op);
-    else if (won_name_hides(op->fs, op->ino))
+        return;
+    }
+    op->may_be_open = op->fs->options.kernel_checks && !fi; /* the kernel's permission check */
+    if (won_name_hides(op->fs, op->ino))
         op_fail(op, ESTALE);
     else if (id == INO_ROOT && op->ino->attributes_rev && !op->fs->keep && !grpc_channel_is_connected(op->fs->channel))
         reply_last_attributes(op);
@@ -130,9 +135,12 @@ static void on_readlink(fuse_req_t req, fuse_ino_t id)
 {
     struct op *op = op_on_inode(req, id, "readlink");
 
-    if (op && won_name_hides(op->fs, op->ino))
+    if (!op)
+        return;
+    op->may_be_open = true;
+    if (won_name_hides(op->fs, op->ino))
         op_fail(op, ESTALE);
-    else if (op)
+    else
         view_ops_of(op->fs, op->ino->view)->readlink(op);
 }
 

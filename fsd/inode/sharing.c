@@ -56,20 +56,68 @@ static bool add_retry(struct open_retries *s, const struct open_retry *r, unsign
     return true;
 }
 
+static void add_or_evict(struct open_retries *s, const struct open_retry *r)
+{
+    if (!add_retry(s, r, OPEN_RETRIES_MAX, r->at_ns))
+        s->entries[(r->key_hash + (uint32_t)r->pid) % OPEN_RETRIES_MAX] = *r;
+}
+
+static struct open_retry retry_of(enum retried_call call, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
+{
+    return (struct open_retry){.at_ns = now_ns,
+                               .until_ns = now_ns + OPEN_RETRY_NS,
+                               .key_hash = hash_of(key),
+                               .key_len = key.len,
+                               .ino = ino,
+                               .pid = pid,
+                               .call = call};
+}
+
+static const struct open_retry *find_thread(const struct open_retries *s, int32_t pid)
+{
+    for (const struct open_retry *r = s->entries; r < s->entries + s->count; r++)
+        if (r->pid == pid)
+            return r;
+    return NULL;
+}
+
 void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, bool writes, int64_t now_ns)
 {
-    struct open_retry r = {.until_ns = now_ns + OPEN_RETRY_NS, .key_hash = hash_of(key), .ino = ino, .pid = pid};
+    struct open_retry r = retry_of(RETRIED_OPEN, key, pid, ino, now_ns);
 
     r.writes = writes || (!pid && open_retries_pending(s, key, now_ns));
-    if (!add_retry(s, &r, OPEN_RETRIES_MAX, now_ns))
-        s->entries[(r.key_hash + (uint32_t)pid) % OPEN_RETRIES_MAX] = r;
+    r.may_read = !writes;
+    add_or_evict(s, &r);
 }
 
 bool open_retries_divert(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
 {
-    struct open_retry r = {.until_ns = now_ns + DIVERTED_RETRY_NS, .key_hash = hash_of(key), .ino = ino, .pid = pid, .is_diverted = true};
+    struct open_retry r = retry_of(RETRIED_OPEN, key, pid, ino, now_ns);
 
+    r.until_ns = now_ns + DIVERTED_RETRY_NS;
+    r.is_diverted = r.may_read = true;
     return add_retry(s, &r, OPEN_RETRIES_MAX / 2, now_ns);
+}
+
+/* Returns whether r is the second ESTALE of its system call, which then fails. */
+static bool is_second(const struct open_retries *s, const struct open_retry *r)
+{
+    const struct open_retry *last = find_thread(s, r->pid);
+
+    if (!last || last->key_hash != r->key_hash)
+        return false;
+    return last->call == RETRIED_OPEN || (last->call == RETRIED_WALK && last->ino == r->ino);
+}
+
+void open_retries_add_call(struct open_retries *s, enum retried_call call, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
+{
+    struct open_retry r = retry_of(call, key, pid, ino, now_ns);
+
+    r.may_read = call == RETRIED_WALK && !is_second(s, &r);
+    if (pid && call == RETRIED_SETATTR)
+        add_or_evict(s, &r);
+    else if (!pid || !add_retry(s, &r, OPEN_RETRIES_MAX / 4, now_ns)) /* many failing calls must leave space for diversions */
+        s->unlisted_until_ns = r.until_ns;
 }
 
 void open_retries_postpone(struct open_retries *s, struct slice key, int32_t pid, int64_t begun_ns, int64_t now_ns)
@@ -81,35 +129,79 @@ void open_retries_postpone(struct open_retries *s, struct slice key, int32_t pid
     }
 }
 
-static const struct open_retry *find_retry(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)
+static const struct open_retry *find_retry(const struct open_retries *s, enum retried_call call, struct slice key, int32_t pid,
+                                           int64_t now_ns)
 {
     uint64_t hash = hash_of(key);
 
     for (const struct open_retry *r = s->entries; r < s->entries + s->count; r++)
-        if (r->pid == pid && r->key_hash == hash && now_ns < r->until_ns)
+        if (r->pid == pid && r->call == call && r->key_hash == hash && now_ns < r->until_ns)
             return r;
     return NULL;
 }
 
 uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)
 {
-    const struct open_retry *r = find_retry(s, key, pid, now_ns);
+    const struct open_retry *r = find_retry(s, RETRIED_OPEN, key, pid, now_ns);
 
     return r ? r->ino : 0;
 }
 
+uint64_t open_retries_find_setattr(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)
+{
+    const struct open_retry *r = find_retry(s, RETRIED_SETATTR, key, pid, now_ns);
+
+    return r ? r->ino : 0;
+}
+
+bool open_retries_is_recent(const struct open_retries *s, int32_t pid, int64_t now_ns)
+{
+    for (const struct open_retry *r = s->entries; r < s->entries + s->count; r++)
+        if (r->pid == pid && now_ns - r->at_ns < OPEN_RETRY_NS)
+            return true;
+    return now_ns < s->unlisted_until_ns;
+}
+
+static bool is_at_or_below(struct slice key, const struct open_retry *r)
+{
+    size_t len = r->key_len;
+
+    if (key.len < len || hash_of(slice_of(key.data, len)) != r->key_hash)
+        return false;
+    return !len || key.len == len || key.data[len - 1] == '/' || key.data[len] == '/';
+}
+
+bool open_retries_is_used(const struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
+{
+    const struct open_retry *r = find_thread(s, pid);
+
+    if (!r || !r->may_read || now_ns - r->at_ns >= DIVERTED_RETRY_NS)
+        return false;
+    return r->ino == ino || r->has_passed_link || is_at_or_below(key, r);
+}
+
 bool open_retries_is_diverted(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)
 {
-    const struct open_retry *r = find_retry(s, key, pid, now_ns);
+    const struct open_retry *r = find_retry(s, RETRIED_OPEN, key, pid, now_ns);
 
     return r && r->is_diverted;
 }
 
-void open_retries_cancel_diversion(struct open_retries *s, int32_t pid)
+void open_retries_pass_link(struct open_retries *s, int32_t pid)
 {
-    for (unsigned n = s->count; n--;)
-        if (s->entries[n].pid == pid && s->entries[n].is_diverted)
-            s->entries[n] = s->entries[--s->count];
+    for (struct open_retry *r = s->entries; r < s->entries + s->count; r++)
+        r->has_passed_link |= r->pid == pid;
+}
+
+void open_retries_end_walk(struct open_retries *s, int32_t pid)
+{
+    for (struct open_retry *r = s->entries; r < s->entries + s->count; r++) {
+        if (r->pid != pid)
+            continue;
+        if (r->is_diverted)
+            r->until_ns = r->at_ns;
+        r->is_diverted = r->may_read = false;
+    }
 }
 
 bool open_retries_pending(const struct open_retries *s, struct slice key, int64_t now_ns)

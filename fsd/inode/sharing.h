@@ -53,11 +53,14 @@ enum change_how {
 };
 enum change_how sharing_change(bool cached, bool only_grows);
 
-/* ---- opens that got ESTALE and will be retried ---- */
+/* ---- calls that got ESTALE and will be retried ---- */
 
 /*
  * The kernel retries only once per system call, so the retry must succeed. Until that of a writer arrives, no new page cache reader is
  * admitted.
+ *
+ * A request does not say which system call it is for, or whether it is a retry. An open for reading counts as one if the thread's last
+ * ESTALE may have gone to such an open, and the new path walk can have led from the rejected path to this file.
  *
  * Callers from another PID namespace (raftfs in a container, its mount used outside) all have pid 0. They count as one caller, whose
  * entry remains until it expires.
@@ -67,29 +70,50 @@ enum change_how sharing_change(bool cached, bool only_grows);
 /* The cause of a diversion (fsd/tree/watched_file.h) lasts, so even a slow retry must not be taken for a first attempt. */
 #define DIVERTED_RETRY_NS (60 * OPEN_RETRY_NS)
 
-/* Has at most one entry for each thread, and one for each key with pid 0. */
+enum retried_call {
+    RETRIED_OPEN,    /* whose inode cannot be used */
+    RETRIED_SETATTR, /* whose inode has lost its name */
+    RETRIED_WALK,    /* any other request that open(2) may send, such as a lookup */
+    RETRIED_OTHER,
+};
+
+/* Has at most one entry for each thread, which is its last ESTALE, and one for each key that pid 0 opens. */
 struct open_retries {
     unsigned count;
+    int64_t unlisted_until_ns; /* a retry without an entry is expected until then */
     struct open_retry {
-        int64_t until_ns;
+        int64_t at_ns, until_ns;
         uint64_t key_hash;
+        size_t key_len;
         uint64_t ino; /* that got ESTALE */
         int32_t pid;
+        enum retried_call call;
         bool writes, is_diverted;
+        bool may_read;        /* the retry can still end in an open for reading */
+        bool has_passed_link; /* so it can end at any key */
     } entries[OPEN_RETRIES_MAX];
 };
 
-/* If the table is full, this replaces another entry. */
+/* Adds an open. If the table is full, this replaces another entry. */
 void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, bool writes, int64_t now_ns);
 /* Adds a reader that is to get a private inode. Returns false if half of the table is in use. */
 bool open_retries_divert(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
+/* Adds any call but a RETRIED_OPEN. For a lookup or a creation, ino is the directory. */
+void open_retries_add_call(struct open_retries *s, enum retried_call call, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
 /* Call it after a lookup of key that began at begun_ns. The time that a thread waits for the store does not count against its retry. */
 void open_retries_postpone(struct open_retries *s, struct slice key, int32_t pid, int64_t begun_ns, int64_t now_ns);
-/* Returns the inode for which this process got ESTALE, or 0. */
+/* Return the inode for which an open, or a setattr, of this thread got ESTALE, or 0. */
 uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
+uint64_t open_retries_find_setattr(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
+/* Returns whether the thread may be repeating a call of any kind. */
+bool open_retries_is_recent(const struct open_retries *s, int32_t pid, int64_t now_ns);
+/* Returns whether an open of this file for reading may be the thread's retry, so that ESTALE would reach the program. */
+bool open_retries_is_used(const struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
 bool open_retries_is_diverted(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
-/* Call it when a lookup of this process finds nothing or fails. Its next lookup may be for an inotify watch. */
-void open_retries_cancel_diversion(struct open_retries *s, int32_t pid);
+/* Call it when a lookup of this thread finds a symbolic link. */
+void open_retries_pass_link(struct open_retries *s, int32_t pid);
+/* Call it when a lookup of this thread finds nothing or fails. Its next lookup may be for an inotify watch. */
+void open_retries_end_walk(struct open_retries *s, int32_t pid);
 /* Returns whether the retry of a writer is expected. */
 bool open_retries_pending(const struct open_retries *s, struct slice key, int64_t now_ns);
 void open_retries_remove(struct open_retries *s, int32_t pid);

@@ -7,7 +7,6 @@
 #include "fsd/tree/tree.h"
 
 #define SAME_CALL_NS (10 * NS_PER_MS) /* from the reply to a lookup to the next request of its system call */
-#define STALE_RETRY_NS NS_PER_S       /* from ESTALE to the lookups that the kernel repeats */
 
 /* Returns whether what held for the key at file_rev, and for the keys below it at directory_rev, is still a valid plain read. */
 static bool still_holds(const struct op *op, int64_t file_rev, int64_t directory_rev)
@@ -48,9 +47,7 @@ bool known_name_is_absent(struct op *op)
 /* The kernel repeats a system call only once, so its lookups must not give an outdated inode again. */
 static bool follows_estale(const struct op *op)
 {
-    const struct stale_reply *last = op_last_stale(op);
-
-    return last->at_ns && op->begun_ns - last->at_ns < STALE_RETRY_NS;
+    return open_retries_is_recent(&op->fs->ops->retries, op_pid(op), op->begun_ns);
 }
 
 bool known_name_is_file(struct op *op)

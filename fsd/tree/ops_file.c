@@ -41,7 +41,7 @@ static enum open_how judge_open(const struct fs *fs, const struct ino *i, int fl
                           .is_watched = watched_file_is(fs, i),
                           .linked = i->linked,
                           .known = i->value && notifier_is_done(fs->teller.notifier, i->grown),
-                          .awaited = open_retries_pending(&fs->tree->sent_back, ino_key(i), loop_now_ns(fs->loop)),
+                          .awaited = open_retries_pending(&fs->ops->retries, ino_key(i), loop_now_ns(fs->loop)),
                           .written = f && !TAILQ_EMPTY(&f->handles),
                           .cached = i->cached_readers};
 
@@ -216,7 +216,7 @@ static void reply_open(struct op *op)
         op_fail(op, ESTALE);
         return;
     }
-    open_retries_remove(&fs->tree->sent_back, op_pid(op));
+    open_retries_remove(&fs->ops->retries, op_pid(op));
     /* The kernel has checked only the inode that it named, and takes the file of a create request for a new one. */
     if ((o->wants_handle ? !o->made && !o->is_creator : i->id != o->checked_ino) && !caller_may_open(op, i, o->fi.flags)) {
         op_fail(op, EACCES);
@@ -254,7 +254,7 @@ static void release_seat(struct op *op)
 /* Decides about op->ino, which is stale, and records a retry. */
 static enum stale_action decide_stale(struct op *op, bool is_deleted)
 {
-    struct open_retries *retries = &op->fs->tree->sent_back;
+    struct open_retries *retries = &op->fs->ops->retries;
     const struct opening *o = op->own;
     const struct ino *i = op->ino;
     int64_t now = loop_now_ns(op->fs->loop);
@@ -268,8 +268,10 @@ static enum stale_action decide_stale(struct op *op, bool is_deleted)
                            .needs_newest = i->retired && !i->removed && (!i->view->local || !ino_is_open(i))};
     enum stale_action action = estale_decide(&c);
 
-    if (action == STALE_RETRY)
+    if (action == STALE_RETRY) {
         open_retries_add(retries, ino_key(i), op_pid(op), i->id, c.writes, now);
+        op->has_added_retry = true;
+    }
     return action;
 }
 
@@ -460,6 +462,7 @@ static void open_if_permitted(struct op *op)
 
 void tree_open(struct op *op, const struct fuse_file_info *fi)
 {
+    op->may_be_open = true;
     meet(op->fs, op->ino);
     op_detect_lease_path(op);
     *(struct opening *)op_own(op, sizeof(struct opening)) = (struct opening){.fi = *fi, .checked_ino = op->ino->id};

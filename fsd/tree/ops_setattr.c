@@ -275,10 +275,10 @@ static void set_in_memory(struct op *op, struct file *pending);
 static void set_on_lost(struct op *op)
 {
     struct setattr_state *s = state_of(op);
-    struct open_retries *retries = &op->fs->tree->setattr_retries;
+    struct open_retries *retries = &op->fs->ops->retries;
     struct ino *i = op->ino;
     int64_t now = loop_now_ns(op->fs->loop);
-    uint64_t earlier = open_retries_find(retries, ino_key(i), op_pid(op), op->begun_ns);
+    uint64_t earlier = open_retries_find_setattr(retries, ino_key(i), op_pid(op), op->begun_ns);
 
     if (i->kind == INO_FILE && ino_is_open(i) && !(s->change.set & ~(unsigned)TIMES)) {
         set_in_memory(op, NULL); /* as touch(1) does to a replaced file on a disk */
@@ -289,7 +289,8 @@ static void set_on_lost(struct op *op)
         read_state(op);
     } else {
         /* The file may live on under another name. For a path, the kernel looks the name up again, once. */
-        open_retries_add(retries, ino_key(i), op_pid(op), i->id, false, now);
+        open_retries_add_call(retries, RETRIED_SETATTR, ino_key(i), op_pid(op), i->id, now);
+        op->has_added_retry = true;
         finish(op, ESTALE);
     }
 }

@@ -443,8 +443,9 @@ void op_reply_entry(struct op *op, struct ino *i, bool keep)
 {
     struct fuse_entry_param e = {0};
 
-    open_retries_postpone(&op->fs->tree->sent_back, ino_key(i), op_pid(op), op->begun_ns, loop_now_ns(op->fs->loop));
-    open_retries_postpone(&op->fs->tree->setattr_retries, ino_key(i), op_pid(op), op->begun_ns, loop_now_ns(op->fs->loop));
+    open_retries_postpone(&op->fs->ops->retries, ino_key(i), op_pid(op), op->begun_ns, loop_now_ns(op->fs->loop));
+    if (attr_is_link(i))
+        open_retries_pass_link(&op->fs->ops->retries, op_pid(op));
     i = watched_file_look_up(op, i);
     e.ino = i->id;
     state_fill_attr(op->fs, i, &e.attr);
@@ -498,7 +499,7 @@ static void on_looked_up(struct op *op, struct ino *i)
         op_reply_entry(op, i, op_is_fresh(op));
     } else if (op_is_fresh(op) && !view_checks_lookups(op->fs, op->parent->view)) {
         teller_note(&op->fs->teller, op->resolving.name_hash);
-        open_retries_cancel_diversion(&op->fs->tree->sent_back, op_pid(op));
+        open_retries_end_walk(&op->fs->ops->retries, op_pid(op));
         known_name_note_absent(op);
         fuse_reply_entry(op->req, &nothing); /* that nothing is there is kept, too */
         op_end(op);
@@ -600,7 +601,7 @@ static bool retry_lacks_value(struct op *op)
     struct fs *fs = op->fs;
     const struct ino *i;
 
-    if (!open_retries_find(&fs->tree->sent_back, buf_slice(&op->key), op_pid(op), loop_now_ns(fs->loop)))
+    if (!open_retries_find(&fs->ops->retries, buf_slice(&op->key), op_pid(op), loop_now_ns(fs->loop)))
         return false;
     i = ino_find(&fs->table, op->parent->view, INO_FILE, buf_slice(&op->key));
     return !i || !i->value;
@@ -662,7 +663,7 @@ static void note_failure(struct op *op, int error)
     struct fs *fs = op->fs;
     struct ino *i;
 
-    open_retries_cancel_diversion(&fs->tree->sent_back, op_pid(op));
+    open_retries_end_walk(&fs->ops->retries, op_pid(op));
     if (error != ETIMEDOUT && error != EHOSTUNREACH)
         return;
     i = ino_find(&fs->table, op->parent->view, INO_FILE, buf_slice(&op->key));
@@ -718,6 +719,7 @@ struct op *lookup_begin(fuse_req_t req, fuse_ino_t parent_id, const char *name)
         return NULL;
     }
     op->on_fail = note_failure;
+    op->may_be_open = true;
     return op;
 }
 

@@ -16,8 +16,6 @@
 #include "fsd/view_ops.h"
 
 struct tree_state {
-    struct open_retries sent_back;
-    struct open_retries setattr_retries;
     struct open_retries lease_lookups; /* the threads that have just looked a file up below .leases/NAME/keys */
     struct sized_replies sized_replies;
     struct loop_timer hold;  /* commits buffered writes after HOLD_NS */

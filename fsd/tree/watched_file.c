@@ -9,18 +9,13 @@
 
 bool watched_file_diverts(struct op *op, bool is_exec)
 {
-    struct open_retries *retries = &op->fs->tree->sent_back;
+    struct open_retries *retries = &op->fs->ops->retries;
     const struct ino *i = op->ino;
     int64_t now = loop_now_ns(op->fs->loop);
-    struct stale_reply *last = op_last_stale(op);
     struct watched_case c;
 
-    if (last->pid == op_pid(op) && now - last->at_ns < DIVERTED_RETRY_NS) {
-        last->pid = 0;
-        return false;
-    }
     if (!watched_file_is(op->fs, i) || !i->linked || !i->value || !op_pid(op) ||
-        open_retries_find(retries, ino_key(i), op_pid(op), op->begun_ns))
+        open_retries_is_used(retries, ino_key(i), op_pid(op), i->id, op->begun_ns))
         return false;
     c = (struct watched_case){.is_exec = is_exec,
                               .has_writers = !TAILQ_EMPTY(&i->writers),
@@ -28,7 +23,8 @@ bool watched_file_diverts(struct op *op, bool is_exec)
                               .has_same_pin = i->pin && i->pin->rev == i->mod_rev,
                               .may_be_larger = i->kernel_size.most > i->size,
                               .is_busy = i->changed_before_ns && now - i->changed_before_ns < CALM_NS};
-    return sharing_needs_private_inode(&c) && open_retries_divert(retries, ino_key(i), op_pid(op), i->id, now);
+    op->has_added_retry = sharing_needs_private_inode(&c) && open_retries_divert(retries, ino_key(i), op_pid(op), i->id, now);
+    return op->has_added_retry;
 }
 
 struct ino *watched_file_look_up(struct op *op, struct ino *i)
@@ -41,7 +37,7 @@ struct ino *watched_file_look_up(struct op *op, struct ino *i)
     TAILQ_FOREACH (fh, &i->readers, link)
         fh->pages.has_looked_up |= fh->pid == op_pid(op);
     if (op->is_counted || !i->linked || !i->mod_rev || !i->value || attr_is_link(i) ||
-        !open_retries_is_diverted(&fs->tree->sent_back, ino_key(i), op_pid(op), loop_now_ns(fs->loop)))
+        !open_retries_is_diverted(&fs->ops->retries, ino_key(i), op_pid(op), loop_now_ns(fs->loop)))
         return i;
     op_set_ino(op, ino_new_private(&fs->table, i));
     attr_inherit(op->ino, i);

@@ -230,6 +230,34 @@ def test_a_slow_reader_keeps_its_value_while_others_read_newer_ones(reader, ther
             assert way(file.fileno()) == value(old)
 
 
+STALE_CALLS = {
+    "fchmod": lambda mount, removed: os.fchmod(removed, 0o600),
+    "ftruncate": lambda mount, removed: os.ftruncate(removed, 1),
+    "open": lambda mount, removed: os.open(mount.at(".watch/%since", str(1 << 40), "f"), os.O_RDONLY),
+}
+
+
+@pytest.mark.parametrize("call", STALE_CALLS)
+@pytest.mark.parametrize("options", tiers.variants(["inotify", "inotify,default_permissions"], ["inotify"]))
+def test_an_earlier_estale_does_not_make_two_readers_share_pages(store, mount_on, there, options, call):
+    """The open that follows the failed call is not the kernel's retry, so it can get an inode of its own."""
+    mount = mount_on(store.followers()[0], options)
+    write(path := mount.at("f"), b"removed")
+    with open(path, "r+b") as removed, concurrent.futures.ThreadPoolExecutor(1) as other:
+        os.unlink(there.at("f"))
+        write(there.at("f"), value(2))
+        mount.wait_idle()
+        with other.submit(open, path, "rb").result() as old:
+            write(there.at("f"), value(1))
+            mount.wait_idle(ignore=["delayed-invalidations"])
+            with pytest.raises(OSError) as failure:
+                STALE_CALLS[call](mount, removed.fileno())
+            assert failure.value.errno == errno.ESTALE
+            with open(path, "rb") as new:
+                assert by_mmap(new.fileno()) == value(1)
+                assert other.submit(by_sendfile, old.fileno()).result() == value(2)
+
+
 @pytest.mark.parametrize("view", ["", ".linearizable"])
 def test_a_splice_after_a_lock_gets_the_whole_new_value(reader, there, view):
     changes = [(value(2), value(5)), (value(5), value(2)), (value(0), value(6)), (b"1\n", b"1\n2\n")]

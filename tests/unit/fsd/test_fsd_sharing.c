@@ -209,7 +209,7 @@ static void only_a_diverted_reader_gets_a_private_inode(void **state)
     assert_true(open_retries_divert(&s, key, 7, 200, 0));
     assert_true(open_retries_is_diverted(&s, key, 7, DIVERTED_RETRY_NS - 1));
     assert_false(open_retries_is_diverted(&s, slice_of_text("/other"), 7, 0));
-    open_retries_cancel_diversion(&s, 7);
+    open_retries_end_walk(&s, 7);
     assert_false(open_retries_is_diverted(&s, key, 7, 0));
 }
 
@@ -226,6 +226,71 @@ static void a_slow_lookup_does_not_expire_a_retry(void **state)
     assert_int_equal(open_retries_find(&s, key, 7, 10 * OPEN_RETRY_NS), 0);
     open_retries_postpone(&s, key, 8, 6 * OPEN_RETRY_NS, 9 * OPEN_RETRY_NS); /* began too late to be the retry */
     assert_int_equal(open_retries_find(&s, key, 8, 9 * OPEN_RETRY_NS), 0);
+}
+
+static void a_retried_walk_leads_only_below_its_path_or_through_a_link(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/k");
+
+    (void)state;
+    open_retries_add_call(&s, RETRIED_WALK, key, 7, 1, 0);
+    assert_true(open_retries_is_used(&s, key, 7, 100, DIVERTED_RETRY_NS - 1));
+    assert_false(open_retries_is_used(&s, key, 7, 100, DIVERTED_RETRY_NS));
+    assert_false(open_retries_is_used(&s, key, 8, 100, 0));
+    assert_true(open_retries_is_used(&s, slice_of_text("/k/f"), 7, 100, 0));
+    assert_false(open_retries_is_used(&s, slice_of_text("/kf"), 7, 100, 0));
+    assert_false(open_retries_is_used(&s, slice_of_text("/f"), 7, 100, 0));
+    open_retries_pass_link(&s, 7);
+    assert_true(open_retries_is_used(&s, slice_of_text("/f"), 7, 100, 0));
+}
+
+static void a_retry_ends_at_a_missing_name_or_a_second_estale(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/k");
+
+    (void)state;
+    open_retries_add(&s, key, 7, 100, false, 0);
+    assert_true(open_retries_is_used(&s, key, 7, 101, 0));
+    open_retries_end_walk(&s, 7);
+    assert_false(open_retries_is_used(&s, key, 7, 101, 0));
+    open_retries_add_call(&s, RETRIED_WALK, key, 8, 1, 0);
+    open_retries_add_call(&s, RETRIED_WALK, key, 8, 1, 0);
+    assert_false(open_retries_is_used(&s, key, 8, 101, 0));
+}
+
+static void other_calls_leave_an_open_its_retry(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/k");
+
+    (void)state;
+    open_retries_add_call(&s, RETRIED_SETATTR, key, 7, 100, 0);
+    open_retries_add_call(&s, RETRIED_OTHER, key, 8, 100, 0);
+    for (int32_t pid = 7; pid <= 8; pid++) {
+        assert_int_equal(open_retries_find_setattr(&s, key, pid, 0), pid == 7 ? 100 : 0);
+        assert_int_equal(open_retries_find(&s, key, pid, 0), 0);
+        assert_false(open_retries_is_used(&s, key, pid, 100, 0));
+        assert_true(open_retries_is_recent(&s, pid, 0));
+        assert_false(open_retries_is_recent(&s, pid, OPEN_RETRY_NS));
+    }
+    open_retries_add(&s, key, 0, 100, true, 0);
+    open_retries_add_call(&s, RETRIED_SETATTR, key, 0, 100, 0); /* may be another caller */
+    assert_true(open_retries_pending(&s, key, 0));
+}
+
+static void many_failing_calls_leave_space_for_diversions(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/k");
+
+    (void)state;
+    for (int32_t pid = 1; pid <= (int32_t)OPEN_RETRIES_MAX; pid++) {
+        open_retries_add_call(&s, RETRIED_OTHER, key, pid, 100, 0);
+        assert_true(open_retries_is_recent(&s, pid, 0));
+    }
+    assert_true(open_retries_divert(&s, key, INT32_MAX, 100, 0));
 }
 
 static void attempts_are_classified_by_inode_and_pid(void **state)
@@ -337,6 +402,10 @@ int main(void)
         cmocka_unit_test(many_threads_can_retry_one_file),
         cmocka_unit_test(only_a_diverted_reader_gets_a_private_inode),
         cmocka_unit_test(a_slow_lookup_does_not_expire_a_retry),
+        cmocka_unit_test(a_retried_walk_leads_only_below_its_path_or_through_a_link),
+        cmocka_unit_test(a_retry_ends_at_a_missing_name_or_a_second_estale),
+        cmocka_unit_test(other_calls_leave_an_open_its_retry),
+        cmocka_unit_test(many_failing_calls_leave_space_for_diversions),
         cmocka_unit_test(attempts_are_classified_by_inode_and_pid),
         cmocka_unit_test(only_the_first_attempt_is_retried),
         cmocka_unit_test(the_second_attempt_gets_the_current_file),
