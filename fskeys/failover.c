@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "fskeys/machine_endpoints.h"
 #include "fskeys/request.h"
@@ -125,7 +126,7 @@ static void on_checked(void *arg, enum status st, struct slice message, struct s
 static void check_if_due(const struct failover *f, struct checked_member *m, int64_t now_ns)
 {
     int64_t timeout_ns = m == &f->own && f->options.timeout_ns > CHECK_TIMEOUT_MIN_NS ? f->options.timeout_ns : CHECK_TIMEOUT_MIN_NS;
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     if (m->check || now_ns - m->sent_ns < PAUSE_NS)
         return;
@@ -133,7 +134,6 @@ static void check_if_due(const struct failover *f, struct checked_member *m, int
     (m->checks_space ? space_check_request : current_check_request)(&request, buf_slice(&f->key));
     m->check = grpc_unary_start(m->channel, UNARY_CHECK, m->checks_space ? PATH_TXN : PATH_RANGE, buf_slice(&request),
                                 (struct grpc_timeout){now_ns + timeout_ns, timeout_ns}, on_checked, m);
-    buf_fini(&request);
 }
 
 static bool rejects_token(enum status st)

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "common/text_file.h"
 
@@ -16,26 +17,31 @@ const char *machine_endpoints_text(const struct env_file *file)
     return first && slice_is(slice_cut_at(&rest, ','), first) ? all : first; /* they differ after an edit by hand */
 }
 
+static bool parse_endpoints(const char *text, struct machine_endpoints *e)
+{
+    struct error ignored;
+
+    if (!text || url_parse_list(text, e->list, MACHINE_ENDPOINTS_MAX, &e->count, &ignored) != ST_OK)
+        return false;
+    for (unsigned i = 0; i < e->count; i++)
+        if (!e->list[i].tls || e->list[i].is_unix)
+            return false;
+    return e->count > 0;
+}
+
 enum status machine_endpoints_read(struct machine_endpoints *ret_endpoints, struct error *ret_error)
 {
     struct machine_endpoints e = {0};
-    struct env_file file;
-    struct error ignored;
-    enum status st = env_file_read(&file, CLIENT_DEFAULTS_FILE, ret_error);
-    const char *text = machine_endpoints_text(&file);
-    bool is_valid = text && url_parse_list(text, e.list, MACHINE_ENDPOINTS_MAX, &e.count, &ignored) == ST_OK && e.count;
+    CLEANUP(env_file_fini) struct env_file file = {0};
 
-    env_file_fini(&file);
-    for (unsigned i = 0; is_valid && i < e.count; i++)
-        is_valid = e.list[i].tls && !e.list[i].is_unix;
-    if (st == ST_OK && !is_valid)
+    RETURN_IF_ERROR(env_file_read(&file, CLIENT_DEFAULTS_FILE, ret_error));
+    if (!parse_endpoints(machine_endpoints_text(&file), &e))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          CLIENT_DEFAULTS_FILE ": " MACHINE_ENDPOINTS_VARIABLE
                                               " must list 1 to %u https:// URLs; correct it, or set this machine up with raftctl join",
                          MACHINE_ENDPOINTS_MAX);
-    if (st == ST_OK)
-        *ret_endpoints = e;
-    return st;
+    *ret_endpoints = e;
+    return ST_OK;
 }
 
 static bool is_same(const struct url *a, const struct url *b)
@@ -73,16 +79,14 @@ void machine_endpoints_format(const struct url *list, unsigned count, struct buf
 
 bool machine_is_default_mount(const char *source, const char *ca_file)
 {
-    int fd = source && ca_file && strcmp(ca_file, CLIENT_DIR "/ca.pem") == 0 ? open(MACHINE_MOUNT_DROP_IN, O_RDONLY | O_CLOEXEC) : -1;
-    struct buf text = {0}, line = {0};
-    bool is_default;
+    CLEANUP(close_cleanup) int fd = -1;
+    CLEANUP(buf_fini) struct buf text = {0}, line = {0};
 
+    if (!source || !ca_file || strcmp(ca_file, CLIENT_DIR "/ca.pem") != 0)
+        return false;
+    fd = open(MACHINE_MOUNT_DROP_IN, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return false;
     buf_printf(&line, "\nWhat=%s\n", source);
-    is_default = text_file_read(fd, ENV_FILE_BYTES_MAX, &text) && strstr(buf_text(&text), buf_text(&line));
-    close(fd);
-    buf_fini(&text);
-    buf_fini(&line);
-    return is_default;
+    return text_file_read(fd, ENV_FILE_BYTES_MAX, &text) && strstr(buf_text(&text), buf_text(&line));
 }

@@ -8,6 +8,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "net/socket/unix_probe.h"
 
 enum status private_store_locate(struct private_store *ret_store, struct error *ret_error)
@@ -44,16 +45,13 @@ bool private_store_exists(const struct private_store *s)
 bool private_store_is_locked(const struct private_store *s)
 {
     char path[sizeof s->data_dir + sizeof "/lock"];
-    bool is_held;
-    int fd;
+    CLEANUP(close_cleanup) int fd = -1;
 
     snprintf(path, sizeof path, "%s/lock", s->data_dir);
     fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return false;
-    is_held = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
-    close(fd);
-    return is_held;
+    return flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
 }
 
 bool private_store_is_listening(const struct private_store *s, pid_t *ret_pid)

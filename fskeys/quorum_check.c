@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/mem.h"
 #include "fskeys/request.h"
@@ -204,7 +205,7 @@ static void probe_endpoints(struct quorum_check *q)
 /* Concludes a probe whose connection has failed, or whose time is up. Returns whether the probe is still in progress. */
 static bool poll_probe(struct probe *p, bool is_late)
 {
-    struct buf failure = {0};
+    CLEANUP(buf_fini) struct buf failure = {0};
 
     if (p->finding != PROBING)
         return false;
@@ -220,7 +221,6 @@ static bool poll_probe(struct probe *p, bool is_late)
         p->finding = UNREACHABLE;
         buf_append_text(&p->detail, ": no response");
     }
-    buf_fini(&failure);
     if (p->finding != PROBING)
         cancel_request(&p->request);
     return p->finding == PROBING;
@@ -290,7 +290,7 @@ static void describe_loss(const struct quorum_check *q, struct advice *a)
 
 static void finish(struct quorum_check *q)
 {
-    struct advice a = {0};
+    CLEANUP(advice_fini) struct advice a = {0};
 
     if (q->state == QUORUM_LOST) {
         describe_loss(q, &a);
@@ -301,7 +301,6 @@ static void finish(struct quorum_check *q)
         buf_append_text(&a.cause, " reports a leader");
     }
     q->done_fn(q->arg, q->state, &a);
-    advice_fini(&a);
     quorum_check_cancel(q);
 }
 

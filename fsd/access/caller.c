@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
 
@@ -38,17 +39,14 @@ bool caller_may_open(struct op *op, struct ino *file, int flags)
 {
     int access = flags & O_ACCMODE;
     unsigned rights = (access != O_RDONLY || flags & O_TRUNC ? W_OK : 0u) | (access != O_WRONLY ? R_OK : 0u);
-    struct local_user user;
+    CLEANUP(local_user_fini) struct local_user user = {0};
     struct stat attr;
-    bool is_allowed;
 
     if (!caller_needs_checks(op->req))
         return true;
     state_fill_attr(op->fs, file, &attr);
     caller_read_user(op->req, &user);
-    is_allowed = modes_allow(&(struct modes){.bits = attr.st_mode, .uid = attr.st_uid, .gid = attr.st_gid}, &user, rights);
-    local_user_fini(&user);
-    return is_allowed;
+    return modes_allow(&(struct modes){.bits = attr.st_mode, .uid = attr.st_uid, .gid = attr.st_gid}, &user, rights);
 }
 
 bool caller_is_bound_by_sticky_bit(struct op *op, struct ino *dir)

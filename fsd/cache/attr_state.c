@@ -3,6 +3,7 @@
 
 #include <sys/stat.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
@@ -197,10 +198,9 @@ void attr_take_stamps(struct fs *fs, const Etcdserverpb__TxnResponse *r)
 {
     for (size_t n = 0; n < r->n_responses; n++) {
         const Mvccpb__KeyValue *kv = txn_kv(r, n);
-        struct buf prefix = {0};
+        CLEANUP(buf_fini) struct buf prefix = {0};
         if (kv && stamp_owner(kv, &prefix))
             take_stamp(fs, kv, buf_slice(&prefix));
-        buf_fini(&prefix);
     }
 }
 
@@ -238,12 +238,11 @@ void attr_directory_of(const struct fs *fs, struct slice file, struct buf *ret_p
 /* Other etcd clients write no stamps, so the file's event sets the time. A mount's stamp would have the same revision. */
 void attr_on_entry(struct fs *fs, const Mvccpb__KeyValue *file)
 {
-    struct buf prefix = {0};
+    CLEANUP(buf_fini) struct buf prefix = {0};
     struct ino *dir;
 
     attr_directory_of(fs, slice_of(file->key.data, file->key.len), &prefix);
     dir = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, buf_slice(&prefix));
-    buf_fini(&prefix);
     if (dir && dir->listing && dir->listing->rev < file->mod_revision)
         tell_listing(&fs->teller, dir); /* also if a lookup has found the file before this event */
     if (!dir || dir->mod_rev >= file->mod_revision)
@@ -348,7 +347,7 @@ static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
 void attr_on_event(struct fs *fs, const Mvccpb__Event *e)
 {
     struct slice directory, component;
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     struct ino *i;
 
     if (stamp_owner(e->kv, &key)) {
@@ -369,12 +368,11 @@ void attr_on_event(struct fs *fs, const Mvccpb__Event *e)
             ino_release(&fs->table, i);
         }
     }
-    buf_fini(&key);
 }
 
 void attr_request(struct buf *request, enum ino_kind kind, struct slice key, int64_t rev, bool serializable)
 {
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
     struct range_args a = {.rev = rev, .serializable = serializable};
 
     attributes_key(kind == INO_DIR, key, &name);
@@ -386,27 +384,24 @@ void attr_request(struct buf *request, enum ino_kind kind, struct slice key, int
         a.key = buf_slice(&name);
         txn_range(request, TXN_THEN, &a);
     }
-    buf_fini(&name);
 }
 
 void attr_put_stamp(struct buf *request, struct slice prefix, bool is_made)
 {
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
 
     attributes_stamp_key(prefix, &name);
     if (buf_len(&name))
         txn_put(request, TXN_THEN, buf_slice(&name), dir_stamp_value(is_made), 0);
-    buf_fini(&name);
 }
 
 void attr_delete_stamp(struct buf *request, struct slice prefix)
 {
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
 
     attributes_stamp_key(prefix, &name);
     if (buf_len(&name))
         txn_delete(request, TXN_THEN, buf_slice(&name), slice_of(NULL, 0));
-    buf_fini(&name);
 }
 
 void attr_stamp(struct fs *fs, struct buf *request, struct slice prefix)
@@ -422,25 +417,23 @@ void attr_stamp(struct fs *fs, struct buf *request, struct slice prefix)
 
 void attr_stamp_as(struct buf *request, struct slice prefix, bool is_made)
 {
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
 
     attr_put_stamp(request, prefix, is_made);
     attributes_stamp_key(prefix, &name);
     if (buf_len(&name))
         txn_range(request, TXN_THEN, &(struct range_args){.key = buf_slice(&name), .keys_only = true});
-    buf_fini(&name);
 }
 
 void attr_put(struct buf *request, enum ino_kind kind, struct slice key, struct slice message)
 {
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
 
     attributes_key(kind == INO_DIR, key, &name);
     if (buf_len(&name) && message.len)
         txn_put(request, TXN_THEN, buf_slice(&name), message, 0);
     else if (buf_len(&name))
         txn_delete(request, TXN_THEN, buf_slice(&name), slice_of(NULL, 0));
-    buf_fini(&name);
 }
 
 void attr_delete(struct buf *request, enum ino_kind kind, struct slice key)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/cache/listed_inodes.h"
 
+#include "common/cleanup.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/store.h"
@@ -116,7 +117,7 @@ struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct list
 {
     const Mvccpb__KeyValue kv = child_kv(c);
     Mvccpb__KeyValue stored;
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
     struct ino *i;
     struct slice key;
 
@@ -126,7 +127,6 @@ struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct list
     key = buf_slice(&name);
     i = ino_find(&fs->table, dir->view, listed_kind(c), key);
     if (!listed_is_enough(l, c, i) || is_other_file(fs, dir, l, c, i) || !is_current(fs, dir->view, i, key, l)) {
-        buf_fini(&name);
         return NULL;
     }
     if (!c->dir && l->has_sizes) {
@@ -145,7 +145,6 @@ struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct list
         attr_take(fs, i, attributes_of(l, c, &stored), l->rev);
     if (!c->dir && i->linked && view_is_writable(i->view) && i->attributes_rev)
         open_file_observe(fs, key, ino_identity(i), i->attributes_rev);
-    buf_fini(&name);
     return i;
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/cache/readahead.h"
 
+#include "common/cleanup.h"
 #include "fsd/cache/listed_inodes.h"
 #include "fsd/cache/state.h"
 
@@ -33,7 +34,7 @@ void readahead_request(struct op *op, struct slice key)
     struct listing *l = fs->store->is_limited ? NULL : listing_of(fs, key, &dir); /* one denied key would fail the request */
     const struct child *c = l ? listing_find(l, slice_behind(key, ino_key(dir).len)) : NULL;
     struct range_args a = {.serializable = true};
-    struct buf next = {0};
+    CLEANUP(buf_fini) struct buf next = {0};
     size_t at, scanned = 0;
     bool is_link;
     unsigned count;
@@ -53,7 +54,6 @@ void readahead_request(struct op *op, struct slice key)
         requested++;
     }
     l->readahead_count = l->readahead_count * 2 + 1 < READAHEAD_FILES_MAX ? l->readahead_count * 2 + 1 : READAHEAD_FILES_MAX;
-    buf_fini(&next);
 }
 
 void readahead_hold(struct fs *fs, struct ino *i)

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/text_file.h"
 
 #define ETCD_TOKEN_LETTERS 16u
@@ -166,15 +167,13 @@ static enum status report_errno(const char *path, struct error *ret_error)
 
 enum status credentials_read(struct credentials *c, const char *path, struct error *ret_error)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    CLEANUP(close_cleanup) int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     struct stat s;
-    enum status st;
 
-    if (fd < 0)
+    if (fd < 0 || fstat(fd, &s) < 0)
         return report_errno(path, ret_error);
-    st = fstat(fd, &s) == 0 ? check_access(&s, path, ret_error) : report_errno(path, ret_error);
-    if (st == ST_OK && !text_file_read(fd, CREDENTIALS_BYTES_MAX, &c->bytes))
-        st = report_errno(path, ret_error);
-    close(fd);
-    return st == ST_OK ? credentials_parse(c, path, ret_error) : st;
+    RETURN_IF_ERROR(check_access(&s, path, ret_error));
+    if (!text_file_read(fd, CREDENTIALS_BYTES_MAX, &c->bytes))
+        return report_errno(path, ret_error);
+    return credentials_parse(c, path, ret_error);
 }

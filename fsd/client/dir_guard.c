@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/client/dir_guard.h"
 
+#include "common/cleanup.h"
+
 static bool needs_guard(const struct op *op, const struct ino *dir)
 {
     return dir && dir->identity.seen.rev && view_is_writable(dir->view) && !fs_is_top(op->fs, dir);
@@ -17,7 +19,7 @@ void dir_guard_add(struct op *op, struct buf *txn)
 {
     struct ino *const dirs[] = {op->parent, op->directory == op->parent ? NULL : op->directory};
     struct op_guard *g = &op->call.guard;
-    struct buf stamp = {0};
+    CLEANUP(buf_fini) struct buf stamp = {0};
 
     for (size_t n = 0; n < sizeof dirs / sizeof(struct ino *); n++) {
         const struct dir_keys *seen;
@@ -36,7 +38,6 @@ void dir_guard_add(struct op *op, struct buf *txn)
         else
             txn_if_create(txn, buf_slice(&stamp), slice_of(NULL, 0), seen->stamp_rev);
     }
-    buf_fini(&stamp);
 }
 
 /* Reads the results for the guard's nth directory. `end` is the number of results up to the guard's last one. */

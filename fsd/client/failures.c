@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -76,7 +77,7 @@ static void append_key(const struct failed_call *call, struct buf *out)
 static void append_path(const struct fs *fs, const struct failed_call *call, struct buf *out)
 {
     const struct view *view = call->ino ? call->ino->view : VIEW_PLAIN;
-    struct buf key = {0}, path = {0};
+    CLEANUP(buf_fini) struct buf key = {0}, path = {0};
 
     append_key(call, &key);
     if (view->rev)
@@ -89,13 +90,11 @@ static void append_path(const struct fs *fs, const struct failed_call *call, str
             path.end -= strlen("%empty"); /* the directory, not the file for its marker key */
     }
     escape_name(buf_len(&path) ? buf_slice(&path) : slice_of_text(call->ino ? "." : "-"), out);
-    buf_fini(&key);
-    buf_fini(&path);
 }
 
 static void explain_denial(const struct fs *fs, const struct failed_call *call, struct advice *a)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     if (!call->ino || !call->ino->view->shows_tree) {
         advice_set(a, "permission denied: user \"", "check the user's roles with raftctl user list, and see USERS in raftfs(8)");
@@ -107,18 +106,16 @@ static void explain_denial(const struct fs *fs, const struct failed_call *call, 
     advice_for_denial(a, slice_of_text(identity_name(fs)), call->reason.is_write ? ADVICE_READ_WRITE : ADVICE_READ, buf_slice(&key));
     if (call->reason.is_write && call->name.len)
         buf_append_text(&a->remedy, " (creating, removing or renaming a name needs it on the whole directory, with --prefix)");
-    buf_fini(&key);
 }
 
 void failures_explain_connection(const struct fs *fs, struct advice *ret_advice)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     grpc_channel_list_failures(fs->channel, &text);
     if (!buf_len(&text))
         buf_printf(&text, "%s: no response", fs->endpoint);
     advice_for_connection(ret_advice, grpc_channel_main_failure(fs->channel), buf_text(&text), &fs->failures->missing_tls);
-    buf_fini(&text);
 }
 
 static void explain(const struct fs *fs, const struct failed_call *call, struct advice *a)
@@ -205,8 +202,8 @@ void failures_log(struct fs *fs, const struct failed_call *call, struct slice ke
 {
     struct failures *f = fs->failures;
     enum status st = call->reason.status;
-    struct buf own_key = {0}, shown = {0}, line = {0};
-    struct advice a = {0};
+    CLEANUP(buf_fini) struct buf own_key = {0}, shown = {0}, line = {0};
+    CLEANUP(advice_fini) struct advice a = {0};
 
     if (call->error == ETIMEDOUT)
         failures_check_quorum(fs);
@@ -228,10 +225,6 @@ void failures_log(struct fs *fs, const struct failed_call *call, struct slice ke
     f->logged_status = st;
     f->logged_ns = loop_now_ns(fs->loop);
     f->suppressed = 0;
-    advice_fini(&a);
-    buf_fini(&own_key);
-    buf_fini(&shown);
-    buf_fini(&line);
 }
 
 /* ---- the records ---- */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/client/history.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "fsd/client/store.h"
@@ -151,7 +152,7 @@ static void send_check(void *arg)
     struct fs *fs = arg;
     struct history *h = fs->history;
     struct range_args root = {.key = buf_len(&fs->root) ? buf_slice(&fs->root) : slice_of_text("/"), .keys_only = true};
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     if (!grpc_channel_is_connected(fs->channel))
         return;
@@ -160,7 +161,6 @@ static void send_check(void *arg)
     if (!fs->store->is_limited && !h->reads_no_key)
         txn_range(&request, TXN_THEN, &root);
     h->call = store_call(fs, PATH_TXN, buf_slice(&request), on_response, fs);
-    buf_fini(&request);
 }
 
 /* ---- start and stop ---- */

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "fsd/client/store.h"
 #include "proto/attributes.h"
@@ -66,11 +67,10 @@ static void on_range(void *arg, enum status st, struct slice message, struct sli
 /* A Range outlasts an expired token and the limit on watches, and finds a compacted revision's value while it is the newest. */
 static void fall_back_to_range(struct value_fetch *f, bool is_compacted)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     request_range(&request, &(struct range_args){.key = buf_slice(&f->key), .rev = is_compacted ? 0 : f->last_rev, .serializable = true});
     f->stream = store_call(f->all->fs, PATH_RANGE, buf_slice(&request), on_range, f);
-    buf_fini(&request);
 }
 
 static void on_message(void *arg, struct slice message)
@@ -110,7 +110,7 @@ static void on_end(void *arg, enum status st, struct slice message, struct slice
 static void start_fetch(struct large_values *v, const Mvccpb__KeyValue *kv)
 {
     struct value_fetch *f = mem_alloc(sizeof *f);
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     *f = (struct value_fetch){.all = v, .first_rev = kv->mod_revision, .last_rev = kv->mod_revision};
     buf_append_slice(&f->key, key_of(kv));
@@ -119,7 +119,6 @@ static void start_fetch(struct large_values *v, const Mvccpb__KeyValue *kv)
     request_watch(&request, key_of(kv), slice_of(NULL, 0), kv->mod_revision, WATCH_OF_TREE | WATCH_LARGE_VALUES);
     f->stream = grpc_stream_open(v->fs->channel, PATH_WATCH, false, on_message, on_end, f);
     grpc_stream_send(f->stream, buf_slice(&request));
-    buf_fini(&request);
 }
 
 /* A file that replaces another gets a new inode, which has nothing cached. */

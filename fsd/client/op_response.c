@@ -5,11 +5,13 @@
 #include "fsd/client/history.h"
 #include "fsd/client/op.h"
 
+#include "common/cleanup.h"
+
 /* Keeps older responses and cached listings from hiding this change, even if the watch has yet to report it. */
 static void note_change(struct fs *fs, const Mvccpb__KeyValue *kv)
 {
     struct slice key = slice_of(kv->key.data, kv->key.len), directory, component;
-    struct buf owner = {0};
+    CLEANUP(buf_fini) struct buf owner = {0};
 
     if (attributes_owner(key, &directory, &component)) {
         buf_append_slice(&owner, directory);
@@ -17,7 +19,6 @@ static void note_change(struct fs *fs, const Mvccpb__KeyValue *kv)
         key = buf_slice(&owner);
     }
     heard_note(&fs->store->heard, key, kv->mod_revision);
-    buf_fini(&owner);
 }
 
 static void note_values(struct fs *fs, const Etcdserverpb__RangeResponse *r)

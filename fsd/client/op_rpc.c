@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The common forms of an op's requests and responses. */
 #include "fsd/client/dir_guard.h"
+#include "common/cleanup.h"
 #include "fsd/client/fence.h"
 #include "fsd/client/op.h"
 #include "proto/wire.h"
@@ -64,7 +65,7 @@ static void on_guarded_write(struct op *op, enum status st, struct slice respons
 void op_add_conditions(struct op *op)
 {
     bool is_move = strcmp(op->call.path, PATH_MOVE) == 0;
-    struct buf txn = {0};
+    CLEANUP(buf_fini) struct buf txn = {0};
     const struct fence *f;
 
     op->call.guard = (struct op_guard){.request_len = buf_len(&op->request), .then = op->call.then};
@@ -78,7 +79,6 @@ void op_add_conditions(struct op *op)
     if (f)
         op->call.fences = fence_add(op, f, is_move ? &txn : &op->request);
     wire_bytes(&op->request, MOVE_TXN_FIELD, buf_slice(&txn)); /* protobuf merges repeated occurrences of a message field */
-    buf_fini(&txn);
     if (op->call.guard.count && !op->call.repeatable)
         op->call.then = on_guarded_write;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/client/permitted.h"
 
+#include "common/cleanup.h"
 #include "fsd/client/roles.h"
 
 #define READ_MODES 0444
@@ -8,37 +9,28 @@
 
 static bool has_any(const struct fs *fs, unsigned right, struct slice prefix)
 {
-    struct buf end = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
     struct slice from, to;
-    bool has;
 
     ns_prefix_end(prefix, &end);
-    has = key_permissions_next(fs->store->permissions, right, prefix, buf_slice(&end), &from, &to);
-    buf_fini(&end);
-    return has;
+    return key_permissions_next(fs->store->permissions, right, prefix, buf_slice(&end), &from, &to);
 }
 
 static bool has_all(const struct fs *fs, unsigned right, struct slice prefix)
 {
-    struct buf end = {0};
-    bool has;
+    CLEANUP(buf_fini) struct buf end = {0};
 
     ns_prefix_end(prefix, &end);
-    has = key_permissions_cover(fs->store->permissions, right, prefix, buf_slice(&end));
-    buf_fini(&end);
-    return has;
+    return key_permissions_cover(fs->store->permissions, right, prefix, buf_slice(&end));
 }
 
 static bool has_key(const struct fs *fs, unsigned right, struct slice key)
 {
-    struct buf next = {0};
-    bool has;
+    CLEANUP(buf_fini) struct buf next = {0};
 
     buf_append_slice(&next, key);
     buf_append_byte(&next, 0);
-    has = key_permissions_cover(fs->store->permissions, right, key, buf_slice(&next));
-    buf_fini(&next);
-    return has;
+    return key_permissions_cover(fs->store->permissions, right, key, buf_slice(&next));
 }
 
 bool permitted_key(const struct fs *fs, struct slice key)
@@ -123,7 +115,7 @@ enum permitted permitted_name(struct op *op)
 
 bool permitted_next_range(struct op *op, struct slice prefix, struct slice at)
 {
-    struct buf end = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
     struct slice from, to;
     bool has;
 
@@ -138,20 +130,16 @@ bool permitted_next_range(struct op *op, struct slice prefix, struct slice at)
         op->key = first;
         op->end = last;
     }
-    buf_fini(&end);
     return has;
 }
 
 bool permitted_has_none(const struct fs *fs)
 {
     struct slice from, first, last;
-    struct buf to = {0};
-    bool has_none;
+    CLEANUP(buf_fini) struct buf to = {0};
 
     fs_root_range(fs, &from, &to);
-    has_none = fs->store->permissions &&
-               !key_permissions_next(fs->store->permissions, KEY_PERMISSION_READ, from, buf_slice(&to), &first, &last) &&
-               !key_permissions_next(fs->store->permissions, KEY_PERMISSION_WRITE, from, buf_slice(&to), &first, &last);
-    buf_fini(&to);
-    return has_none;
+    return fs->store->permissions &&
+           !key_permissions_next(fs->store->permissions, KEY_PERMISSION_READ, from, buf_slice(&to), &first, &last) &&
+           !key_permissions_next(fs->store->permissions, KEY_PERMISSION_WRITE, from, buf_slice(&to), &first, &last);
 }

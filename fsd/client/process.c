@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 
 /* Returns NULL if the process has exited. */
@@ -153,16 +154,16 @@ static uint64_t read_number(int fds, int infos, const char *name)
     char text[160] = "", first;
     const char *at;
     unsigned long long number = 0;
-    int fd;
+    CLEANUP(close_cleanup) int fd = -1;
 
     if (readlinkat(fds, name, &first, 1) != 1 || first != '/') /* a socket or a pipe, as most are */
         return 0;
     fd = openat(infos, name, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
+    if (fd < 0 || read(fd, text, sizeof text - 1) <= 0)
         return 0;
-    if (read(fd, text, sizeof text - 1) > 0 && (at = strstr(text, "\nino:")))
+    at = strstr(text, "\nino:");
+    if (at)
         sscanf(at, " ino: %llu", &number);
-    close(fd);
     return number;
 }
 
@@ -170,9 +171,8 @@ size_t process_list_files(int32_t process, uint64_t ret_numbers[DESCRIPTORS_MAX]
 {
     char path[40];
     size_t count = 0;
-    const struct dirent *entry;
     DIR *fds;
-    int infos;
+    CLEANUP(close_cleanup) int infos = -1;
 
     snprintf(path, sizeof path, "/proc/%d/fd", (int)process);
     fds = opendir(path);
@@ -180,12 +180,13 @@ size_t process_list_files(int32_t process, uint64_t ret_numbers[DESCRIPTORS_MAX]
         return 0;
     snprintf(path, sizeof path, "/proc/%d/fdinfo", (int)process);
     infos = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    for (unsigned seen = 0; infos >= 0 && seen < DESCRIPTORS_MAX && (entry = readdir(fds)); seen++) {
+    for (unsigned seen = 0; infos >= 0 && seen < DESCRIPTORS_MAX; seen++) {
+        const struct dirent *entry = readdir(fds);
+        if (!entry)
+            break;
         ret_numbers[count] = read_number(dirfd(fds), infos, entry->d_name);
         count += ret_numbers[count] != 0;
     }
-    if (infos >= 0)
-        close(infos);
     closedir(fds);
     return count;
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "fsd/client/identity.h"
@@ -62,7 +63,7 @@ static void install(struct rights *r, bool has_root)
     struct fs *fs = r->fs;
     bool was_limited = fs->store->is_limited, is_same = fs->store->permissions && key_permissions_equal(&r->permissions, &r->fetched);
     struct slice from;
-    struct buf to = {0};
+    CLEANUP(buf_fini) struct buf to = {0};
 
     key_permissions_fini(&r->permissions);
     r->permissions = r->fetched;
@@ -73,7 +74,6 @@ static void install(struct rights *r, bool has_root)
     fs->store->permissions = &r->permissions;
     fs->store->is_limited = !key_permissions_cover(&r->permissions, KEY_PERMISSION_READ, from, buf_slice(&to));
     r->has_all = !fs->store->is_limited && key_permissions_cover(&r->permissions, KEY_PERMISSION_WRITE, from, buf_slice(&to));
-    buf_fini(&to);
     if (fs->store->is_limited)
         NOTIFY_SUBSCRIBERS(fs, on_access_limited, fs);
     finish(r, ST_OK);
@@ -95,12 +95,11 @@ static void install_full_access(struct rights *r)
 
 static void send_request(struct rights *r, const char *path, const char *name, grpc_done_fn done)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     if (name)
         wire_text(&request, 1, name);
     r->call = store_call(r->fs, path, buf_slice(&request), done, r);
-    buf_fini(&request);
 }
 
 static void on_role(void *arg, enum status st, struct slice message, struct slice text);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "fsd/client/store.h"
@@ -82,7 +83,7 @@ static void send_batch(struct value_batch *b)
 {
     struct fs *fs = b->owner->fs;
     struct grpc_timeout timeout = {loop_now_ns(fs->loop) + IDLE_TIMEOUT_NS, IDLE_TIMEOUT_NS};
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     for (unsigned n = 0; n < b->count; n++) {
         const struct batched_value *value = b->values[n];
@@ -90,7 +91,6 @@ static void send_batch(struct value_batch *b)
         txn_range(&request, TXN_THEN, &a);
     }
     b->rpc = grpc_unary_start(fs->channel, UNARY_PLAIN, PATH_TXN, buf_slice(&request), timeout, on_response, b);
-    buf_fini(&request);
 }
 
 static void send_waiting(void *arg)

@@ -399,12 +399,11 @@ static void request_page(void *arg)
     struct offline_cache *c = arg;
     struct fs *fs = c->fs;
     struct range_args a = {.key = buf_slice(&c->from), .end = buf_slice(&c->end), .limit = c->page, .rev = c->rev};
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     request_range(&request, &a);
     c->call = grpc_unary_start(fs->channel, UNARY_PLAIN, PATH_RANGE, buf_slice(&request),
                                (struct grpc_timeout){loop_now_ns(fs->loop) + PAGE_TIMEOUT_NS, PAGE_TIMEOUT_NS}, on_page, c);
-    buf_fini(&request);
 }
 
 static void on_established(struct fs *fs)
@@ -537,10 +536,8 @@ enum status offline_cache_start(struct fs *fs, const char *dir, struct slice use
 {
     struct offline_file *file;
     struct offline_cache *c;
-    enum status st = offline_file_open(dir, &file, ret_error);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(offline_file_open(dir, &file, ret_error));
     c = fs->keep = mem_zero(sizeof *c);
     fs->fallback = &fallback;
     c->fs = fs;

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <uthash.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
@@ -194,7 +195,7 @@ static void predict_patch(struct offline_tree *t, const Etcdserverpb__TxnRequest
     const struct offline_key *before = find(t, slice_of(r->put->key.data, r->put->key.len));
     struct patch patch = patch_of_op(op);
     Etcdserverpb__PutRequest put = *r->put;
-    struct buf value = {0};
+    CLEANUP(buf_fini) struct buf value = {0};
 
     if (!before || before->is_deleted || !requires_revision(txn, &before->kv))
         return;
@@ -202,7 +203,6 @@ static void predict_patch(struct offline_tree *t, const Etcdserverpb__TxnRequest
     patch_apply(&patch, &value, 0);
     put.value = (ProtobufCBinaryData){.data = value.data, .len = buf_len(&value)};
     predict_put(t, txn, &put, rev);
-    buf_fini(&value);
 }
 
 static void predict_delete(struct offline_tree *t, const Etcdserverpb__DeleteRangeRequest *r, int64_t rev)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/offline/staleness.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "fsd/cache/state.h"
@@ -138,7 +139,7 @@ static void poll_revision(struct fs *fs)
 {
     struct staleness *s = fs->staleness;
     struct slice key;
-    struct buf request = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf request = {0}, end = {0};
 
     if (s->poll || !grpc_channel_is_connected(fs->channel))
         return;
@@ -147,8 +148,6 @@ static void poll_revision(struct fs *fs)
     s->sent = (struct poll_result){.wall_ns = clock_wall_ns(), .monotonic_ns = loop_now_ns(fs->loop)};
     s->seen_rev = fs->store->seen_rev;
     s->poll = store_call(fs, PATH_RANGE, buf_slice(&request), on_poll_response, fs);
-    buf_fini(&request);
-    buf_fini(&end);
 }
 
 const struct failure_reason staleness_reason = {.cause = "the store has not confirmed the mount's data within -o max_staleness",
