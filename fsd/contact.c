@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "fsd/client/failures.h"
@@ -44,26 +45,23 @@ static bool keeps_waiting(const struct fs *fs, const bool *ending, int64_t until
 
 static enum status report_no_response(const struct fs *fs, const bool *ending, enum status st, struct error *ret_error)
 {
-    struct advice a = {0};
+    CLEANUP(advice_fini) struct advice a = {0};
 
     if (*ending)
         return error_set(ret_error, ST_CANCELED, "interrupted by a signal while waiting for the store");
     if (grpc_channel_is_connected(fs->channel))
         return error_set(ret_error, st, "%s: the store did not respond in time; check the member's log, or raise -o timeout", fs->endpoint);
     failures_explain_connection(fs, &a);
-    error_set(ret_error, st, "%s; %s", buf_text(&a.cause), buf_text(&a.remedy));
-    advice_fini(&a);
-    return st;
+    return error_set(ret_error, st, "%s; %s", buf_text(&a.cause), buf_text(&a.remedy));
 }
 
 /* Replaces the error with the result of a quorum check, if that shows the quorum to be lost. */
 static void report_lost_quorum(struct fs *fs, enum status st, struct error *ret_error)
 {
-    struct advice a = {0};
+    CLEANUP(advice_fini) struct advice a = {0};
 
     if (grpc_channel_is_connected(fs->channel) && quorum_check_run(fs->loop, fs->channel, &a) == QUORUM_LOST)
         error_set(ret_error, st, "%s; %s", buf_text(&a.cause), buf_text(&a.remedy));
-    advice_fini(&a);
 }
 
 /* Sends one request and waits. The status is ST_TIMEOUT, and done is false, if the mount stops waiting first. */
@@ -102,7 +100,7 @@ static enum status explain(struct fs *fs, const bool *ending, const struct probe
 static enum status probe_store(struct fs *fs, const bool *ending, int64_t until, struct error *ret_error)
 {
     struct range_args a = {.serializable = true, .keys_only = true};
-    struct buf request = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf request = {0}, end = {0};
     struct probe probe = {0};
 
     fs_root_range(fs, &a.key, &end);
@@ -118,8 +116,6 @@ static enum status probe_store(struct fs *fs, const bool *ending, int64_t until,
             fs_note_revision(fs, r->header);
         arena_reset(&fs->arena);
     }
-    buf_fini(&request);
-    buf_fini(&end);
     buf_fini(&probe.response);
     return probe.status == ST_OK ? ST_OK : explain(fs, ending, &probe, ret_error);
 }
@@ -127,14 +123,13 @@ static enum status probe_store(struct fs *fs, const bool *ending, int64_t until,
 /* The store accepts any certificate of its CA, and only then denies each request of a name that is not a user. */
 static enum status check_user_exists(struct fs *fs, const bool *ending, int64_t until, struct error *ret_error)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     struct probe probe = {0};
 
     if (!identity_has_name(fs))
         return ST_OK;
     wire_text(&request, 1, identity_name(fs));
     call(fs, PATH_USER_GET, buf_slice(&request), ending, until, &probe);
-    buf_fini(&request);
     buf_fini(&probe.response);
     if (probe.status == ST_USER_NOT_FOUND)
         return error_set(ret_error, probe.status,
@@ -171,19 +166,19 @@ static enum status reject_option(const struct fs *fs, const struct mount_conf *c
 /* Checks a user who may not read all of the mount. Having no permission is not an error, because it can be granted later. */
 static enum status check_limited_user(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)
 {
-    enum status st = fs->store->permissions ? ST_OK : check_user_exists(fs, ending, until, ret_error);
-
-    if (st == ST_OK && !fs->store->permissions) {
+    if (!fs->store->permissions)
+        RETURN_IF_ERROR(check_user_exists(fs, ending, until, ret_error));
+    if (!fs->store->permissions) { /* they may have arrived meanwhile */
         roles_refresh(fs);
-        st = await_identity(fs, ending, until, ret_error);
+        RETURN_IF_ERROR(await_identity(fs, ending, until, ret_error));
     }
-    if (st == ST_OK && option_needing_watch(fs, c))
+    if (option_needing_watch(fs, c))
         return reject_option(fs, c, ret_error);
-    if (st == ST_OK && permitted_has_none(fs))
+    if (permitted_has_none(fs))
         log_warning("mount.no_permissions",
                     "the user has no permission on any key of the mount; grant one with etcdctl role grant-permission user=%s prefix=%s",
                     identity_name(fs), fs->options.prefix);
-    return st;
+    return ST_OK;
 }
 
 static enum status check_store(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)

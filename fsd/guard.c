@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/log.h"
 #include "fsd/mount_unit.h"
 
@@ -21,13 +22,11 @@
 /* Mounts a detached fusectl, which root can do where it is not mounted, as in many containers. */
 static int open_connections(void)
 {
-    int fs = fsopen("fusectl", FSOPEN_CLOEXEC), fd = -1;
+    CLEANUP(close_cleanup) int fs = fsopen("fusectl", FSOPEN_CLOEXEC);
 
-    if (fs >= 0 && fsconfig(fs, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0)
-        fd = fsmount(fs, FSMOUNT_CLOEXEC, 0);
-    if (fs >= 0)
-        close(fs);
-    return fd;
+    if (fs < 0 || fsconfig(fs, FSCONFIG_CMD_CREATE, NULL, NULL, 0) < 0)
+        return -1;
+    return fsmount(fs, FSMOUNT_CLOEXEC, 0);
 }
 
 /* Opens the connection's abort file. Returns -1 and sets errno on failure. */
@@ -35,7 +34,8 @@ static int open_abort(const char *dir)
 {
     struct statx st;
     char path[80];
-    int connections, fd;
+    CLEANUP(close_cleanup) int connections = -1;
+    int fd;
 
     /* The mount serves no requests yet, so statx must not send one. */
     if (statx(AT_FDCWD, dir, AT_STATX_DONT_SYNC, 0, &st) < 0)
@@ -50,9 +50,7 @@ static int open_abort(const char *dir)
             errno = ENOENT;
         return -1;
     }
-    fd = openat(connections, path + sizeof CONNECTIONS, O_WRONLY | O_CLOEXEC);
-    close(connections);
-    return fd;
+    return openat(connections, path + sizeof CONNECTIONS, O_WRONLY | O_CLOEXEC);
 }
 
 void guard_abort(const struct guard *g)

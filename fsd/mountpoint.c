@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -67,13 +68,10 @@ enum status mountpoint_check(const char *dir, struct error *ret_error)
 
 static bool is_at_or_below(const char *dir, const char *path)
 {
-    char *top = realpath(dir, NULL), *real = realpath(path, NULL);
+    CLEANUP(free_cleanup) char *top = realpath(dir, NULL), *real = realpath(path, NULL);
     size_t len = top ? strlen(top) : 0;
-    bool is_below = top && real && strncmp(real, top, len) == 0 && (len == 1 || !real[len] || real[len] == '/');
 
-    free(top);
-    free(real);
-    return is_below;
+    return top && real && strncmp(real, top, len) == 0 && (len == 1 || !real[len] || real[len] == '/');
 }
 
 enum status mountpoint_check_outside(const char *dir, const char *path, struct error *ret_error)
@@ -113,14 +111,13 @@ enum status mountpoint_clear(const char *dir, struct error *ret_error)
 /* Returns 0 or an errno. */
 static int set_immutable(const char *dir, bool is_immutable)
 {
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC), flags = 0, error = 0;
+    CLEANUP(close_cleanup) int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int flags = 0;
 
-    if (fd < 0 || ioctl(fd, FS_IOC_GETFLAGS, &flags) < 0 ||
-        ioctl(fd, FS_IOC_SETFLAGS, &(int){is_immutable ? flags | FS_IMMUTABLE_FL : flags & ~FS_IMMUTABLE_FL}) < 0)
-        error = errno;
-    if (fd >= 0)
-        close(fd);
-    return error;
+    if (fd < 0 || ioctl(fd, FS_IOC_GETFLAGS, &flags) < 0)
+        return errno;
+    flags = is_immutable ? flags | FS_IMMUTABLE_FL : flags & ~FS_IMMUTABLE_FL;
+    return ioctl(fd, FS_IOC_SETFLAGS, &flags) < 0 ? errno : 0;
 }
 
 void mountpoint_protect(const char *dir)
@@ -139,13 +136,10 @@ void mountpoint_protect(const char *dir)
 
 enum status mountpoint_unprotect(const char *dir, struct error *ret_error)
 {
-    enum status st = mountpoint_clear(dir, ret_error);
     int error;
 
-    if (st == ST_OK)
-        st = mountpoint_check(dir, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(mountpoint_clear(dir, ret_error));
+    RETURN_IF_ERROR(mountpoint_check(dir, ret_error));
     if (file_is_mount_point(AT_FDCWD, dir))
         return error_set(ret_error, ST_BUSY, "%s: a file system is mounted there; unmount it first", dir);
     error = set_immutable(dir, false);

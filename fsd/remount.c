@@ -9,6 +9,8 @@
 #include <sys/mount.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
+
 #define OPTION_BYTES 8000
 
 /* After an upgrade the two processes are of different releases, so these numbers keep their meaning. */
@@ -24,13 +26,12 @@ static const struct mount_conf *running;
 
 static bool has_option(const struct fs *fs, struct slice option)
 {
-    struct buf list = {0};
+    CLEANUP(buf_fini) struct buf list = {0};
     bool is_found = fs->options.read_only && slice_is(option, "ro");
 
     mount_list_fixed_options(running, &list);
     for (struct slice rest = buf_slice(&list); rest.len && !is_found;)
         is_found = slice_equal(slice_cut_at(&rest, 0), option);
-    buf_fini(&list);
     return is_found;
 }
 
@@ -76,17 +77,15 @@ static enum status refuse(const struct mount_conf *c, const char *option, struct
 
 static enum status check_fixed_options(const struct mount_conf *c, int fd, struct error *ret_error)
 {
-    struct buf list = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf list = {0};
 
     mount_list_fixed_options(c, &list);
-    for (struct slice rest = buf_slice(&list); rest.len && st == ST_OK;) {
+    for (struct slice rest = buf_slice(&list); rest.len;) {
         const char *option = (const char *)slice_cut_at(&rest, 0).data;
         if (query_option(fd, option) != 1)
-            st = refuse(c, option, ret_error);
+            return refuse(c, option, ret_error);
     }
-    buf_fini(&list);
-    return st;
+    return ST_OK;
 }
 
 static enum status change_flags(const struct mount_conf *c, int fd, struct error *ret_error)
@@ -114,8 +113,7 @@ static enum status change_flags(const struct mount_conf *c, int fd, struct error
 enum status remount_run(const struct mount_conf *c, struct error *ret_error)
 {
     char path[PATH_MAX];
-    enum status st;
-    int fd;
+    CLEANUP(close_cleanup) int fd = -1;
 
     if (geteuid() != 0)
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s: only root can remount; unmount it and mount it again", c->dir);
@@ -123,7 +121,5 @@ enum status remount_run(const struct mount_conf *c, struct error *ret_error)
     fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return error_set(ret_error, ST_IO, "%s: %s; -o remount needs a running raftfs mount that root can access", path, strerror(errno));
-    st = change_flags(c, fd, ret_error);
-    close(fd);
-    return st;
+    return change_flags(c, fd, ret_error);
 }

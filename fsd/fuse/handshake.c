@@ -8,6 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
+
 struct init_reply {
     struct fuse_out_header header;
     struct fuse_init_out init;
@@ -17,21 +19,19 @@ struct init_reply {
 /* Runs libfuse's handler with a pipe in place of the device. Returns the length of the reply, or -1 with errno set. */
 static ssize_t capture_reply(struct fuse_session *session, const struct fuse_buf *request, struct init_reply *ret_reply)
 {
-    int fd = fuse_session_fd(session), device = fcntl(fd, F_DUPFD_CLOEXEC, 0), ends[2];
-    ssize_t len = -1;
+    int fd = fuse_session_fd(session), ends[2];
+    CLEANUP(close_cleanup) int device = fcntl(fd, F_DUPFD_CLOEXEC, 0), read_end = -1, write_end = -1;
 
-    if (device < 0)
+    if (device < 0 || pipe2(ends, O_CLOEXEC | O_NONBLOCK) < 0)
         return -1;
-    if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) == 0) {
-        if (dup3(ends[1], fd, O_CLOEXEC) >= 0) {
-            fuse_session_process_buf(session, request);
-            len = dup3(device, fd, O_CLOEXEC) < 0 ? -1 : read(ends[0], ret_reply, sizeof *ret_reply);
-        }
-        close(ends[0]);
-        close(ends[1]);
-    }
-    close(device);
-    return len;
+    read_end = ends[0];
+    write_end = ends[1];
+    if (dup3(write_end, fd, O_CLOEXEC) < 0)
+        return -1;
+    fuse_session_process_buf(session, request);
+    if (dup3(device, fd, O_CLOEXEC) < 0)
+        return -1;
+    return read(read_end, ret_reply, sizeof *ret_reply);
 }
 
 enum status handshake_serve(struct fuse_session *session, struct error *ret_error)

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "fsd/access/caller.h"
 #include "fsd/access/mode_history.h"
 #include "fsd/view_ops.h"
@@ -56,13 +57,10 @@ static void end_check(struct op *op)
 static bool is_allowed(const struct op *op)
 {
     const struct check *c = op->own;
-    struct local_user user;
-    bool allowed;
+    CLEANUP(local_user_fini) struct local_user user = {0};
 
     caller_read_user(op->req, &user);
-    allowed = mode_search_allows(&c->query.search, &user, c->rights);
-    local_user_fini(&user);
-    return allowed;
+    return mode_search_allows(&c->query.search, &user, c->rights);
 }
 
 static void on_modes(struct op *op, enum status st)

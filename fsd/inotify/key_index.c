@@ -5,6 +5,7 @@
 #include <string.h>
 #include <uthash.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "fskeys/ns.h"
 
@@ -147,11 +148,10 @@ static struct slice component_of(const struct entry *dir)
 static struct entry *find_directory(const struct key_index *x, struct slice path)
 {
     struct entry *dir = NULL;
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
 
     while (take_directory(dir, &path, &name) && (dir = find(x->directories, buf_slice(&name))))
         continue;
-    buf_fini(&name);
     return dir;
 }
 
@@ -179,7 +179,7 @@ static void count_key(struct key_index *x, struct slice key, enum difference of_
 {
     struct slice path = indexed_path(x, key);
     struct entry *dir = NULL;
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
 
     while (take_directory(dir, &path, &name)) {
         dir = find(x->directories, buf_slice(&name));
@@ -190,7 +190,6 @@ static void count_key(struct key_index *x, struct slice key, enum difference of_
         }
         dir->keys_below++;
     }
-    buf_fini(&name);
 }
 
 /* Removes the directories that key leaves empty, and reports them unless report is NULL. */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -157,7 +158,7 @@ static void check_implicit_dir(struct replay_queue *all)
     struct fs *fs = all->fs;
     int64_t without = r->job.kind == ACTION_CREATE ? r->rev - 1 : r->rev, with = r->job.kind == ACTION_CREATE ? r->rev : r->rev - 1;
     struct range_args a = {.key = buf_slice(&r->dir_key), .limit = 1, .rev = without, .serializable = true, .keys_only = true};
-    struct buf request = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf request = {0}, end = {0};
 
     ns_prefix_end(a.key, &end);
     a.end = buf_slice(&end);
@@ -166,8 +167,6 @@ static void check_implicit_dir(struct replay_queue *all)
     a.rev = with;
     txn_range(&request, TXN_THEN, &a);
     all->call = store_call(fs, PATH_TXN, buf_slice(&request), on_dir_checked, all);
-    buf_fini(&request);
-    buf_fini(&end);
 }
 
 /* ---- queueing ---- */
@@ -454,7 +453,7 @@ static void replay_on_events(struct fs *fs, const struct watch_batch *b)
 static void replay_on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t cut_rev)
 {
     struct replay_queue *all = fs->replays;
-    struct buf owner = {0};
+    CLEANUP(buf_fini) struct buf owner = {0};
 
     (void)cut_rev;
     for (size_t i = 0; all && i < count; i++) {
@@ -472,7 +471,6 @@ static void replay_on_attribute_events(struct fs *fs, Mvccpb__Event **events, si
             loop_timer_set(fs->loop, &all->timer, loop_now_ns(fs->loop));
         }
     }
-    buf_fini(&owner);
 }
 
 /* ---- start and stop ---- */

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/cleanup.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/inotify/replay_queue.h"
 #include "fsd/tree/resolve.h"
@@ -65,14 +66,12 @@ static void reply_entry(fuse_req_t req, struct ino *i, const struct fuse_file_in
 static bool matches_path(struct fs *fs, const struct replay_path *p, fuse_ino_t parent, const char *name)
 {
     const struct ino *dir = ino_by_id(&fs->table, parent);
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
     bool matches = dir && strcmp(name, p->name) == 0;
 
     if (matches)
         replay_append_dir(fs, dir->view, ino_key(dir), &path);
-    matches = matches && strcmp(buf_text(&path), p->dir) == 0;
-    buf_fini(&path);
-    return matches;
+    return matches && strcmp(buf_text(&path), p->dir) == 0;
 }
 
 /* Returns the known ancestor of r's target with this name, or NULL. It may be gone from the store, but its watchers need the event. */
@@ -82,14 +81,13 @@ static struct ino *find_ancestor(struct fs *fs, const struct replay *r, fuse_ino
     struct slice dir_key = buf_slice(&r->dir_key), from = dir ? ino_key(dir) : dir_key;
     const uint8_t *end =
         dir_key.len > from.len && slice_has_prefix(dir_key, from) ? memchr(dir_key.data + from.len, '/', dir_key.len - from.len) : NULL;
-    struct buf found = {0};
+    CLEANUP(buf_fini) struct buf found = {0};
     bool matches;
 
     if (!end)
         return NULL;
     ns_name_of(slice_of(dir_key.data + from.len, (size_t)(end - dir_key.data) - from.len), fs_is_top(fs, dir), &found);
     matches = strcmp(buf_text(&found), name) == 0;
-    buf_fini(&found);
     return matches ? find_known(fs, r->view, INO_DIR, slice_of(dir_key.data, (size_t)(end - dir_key.data) + 1)) : NULL;
 }
 

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -84,7 +85,7 @@ static bool take_page(struct rescan *s, struct slice response, bool *ret_more)
 {
     Etcdserverpb__RangeResponse *r = etcdserverpb__range_response__unpack(NULL, response.len, response.data);
     bool has_files = s->ranges.list[s->range].part == DIRECTORY_FILES;
-    struct buf owner = {0};
+    CLEANUP(buf_fini) struct buf owner = {0};
 
     if (!r)
         return false;
@@ -96,7 +97,6 @@ static bool take_page(struct rescan *s, struct slice response, bool *ret_more)
         else if (!has_files && find_owner(s, key, &owner))
             key_index_scan_attributes(s->index, buf_slice(&owner), &version, s->watch_rev);
     }
-    buf_fini(&owner);
     *ret_more = r->more && r->n_kvs;
     buf_clear(&s->next_key);
     if (*ret_more) {
@@ -140,7 +140,7 @@ static void request_page(void *arg)
 {
     struct rescan *s = arg;
     struct fs *fs = s->fs;
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     if (!fs_watch_is_up(fs)) {
         s->state = RESCAN_DUE;
@@ -148,7 +148,6 @@ static void request_page(void *arg)
     }
     encode_request(s, false, &request);
     s->call = store_call(fs, PATH_RANGE, buf_slice(&request), on_page, s);
-    buf_fini(&request);
 }
 
 static void cancel_scan(struct rescan *s)
@@ -218,7 +217,7 @@ void rescan_on_watch(struct rescan *s)
 
 void rescan_on_offline_read(struct rescan *s)
 {
-    struct buf request = {0}, response = {0};
+    CLEANUP(buf_fini) struct buf request = {0}, response = {0};
     bool more = true;
 
     if (s->state != RESCAN_NEW)
@@ -234,8 +233,6 @@ void rescan_on_offline_read(struct rescan *s)
     key_index_end_scan(s->index, s->report, s->arg);
     key_index_begin_scan(s->index, offline_cache_watch_rev(s->fs), false);
     s->state = RESCAN_DUE;
-    buf_fini(&request);
-    buf_fini(&response);
 }
 
 bool rescan_is_busy(const struct rescan *s)

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fcntl.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "fsd/client/process.h"
 #include "fsd/offline/offline_cache.h"
@@ -152,7 +153,7 @@ static void on_queue(struct op *op, enum status st, struct slice response)
     const struct getlk_query *q = op->own;
     const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, response);
     const struct wait_queue_entry *holder;
-    struct wait_queue queue;
+    CLEANUP(wait_queue_fini) struct wait_queue queue = {0};
 
     if (!r) {
         if (is_offline(op))
@@ -168,7 +169,6 @@ static void on_queue(struct op *op, enum status st, struct slice response)
         reply_holder(op, &holder->ranges, find_process(op->fs->locks, holder->key));
     else
         reply_local_holder(op, true);
-    wait_queue_fini(&queue);
 }
 
 void fs_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock)

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -60,14 +61,13 @@ void lock_write_key(struct op *op, op_then_fn then)
 struct lock *lock_next_of(const struct locks *all, const struct lock *from, const struct fh *fh, uint64_t owner)
 {
     struct lock *l = from ? TAILQ_NEXT(from, link) : TAILQ_FIRST(&all->list);
-    struct buf queue_prefix = {0};
+    CLEANUP(buf_fini) struct buf queue_prefix = {0};
 
     wait_queue_prefix(ino_key(fh->ino), true, &queue_prefix);
     /* Compare the inode too, because the file may have been renamed. */
     while (l && !(l->is_fcntl && l->owner == owner && l->state >= LOCK_HELD &&
                   (l->fence.fh->ino == fh->ino || slice_equal(buf_slice(&l->queue_prefix), buf_slice(&queue_prefix)))))
         l = TAILQ_NEXT(l, link);
-    buf_fini(&queue_prefix);
     return l;
 }
 
@@ -279,7 +279,7 @@ static bool is_deadlock(const struct lock *l)
 /* Watches the blocking entry, which existed at rev. */
 static void wait_for(struct lock *l, const struct wait_queue_entry *blocker, int64_t rev)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     lock_cancel_wait(l);
     l->state = LOCK_WAITING;
@@ -292,13 +292,12 @@ static void wait_for(struct lock *l, const struct wait_queue_entry *blocker, int
     request_watch(&request, blocker->key, slice_of(NULL, 0), rev + 1, 0);
     l->watch = grpc_stream_open(l->all->fs->channel, PATH_WATCH, true, on_watch, on_watch_end, l);
     grpc_stream_send(l->watch, buf_slice(&request));
-    buf_fini(&request);
 }
 
 /* Grants the lock or waits, depending on the queue that was read. */
 static void grant_or_wait(struct lock *l, const Etcdserverpb__RangeResponse *r)
 {
-    struct wait_queue queue;
+    CLEANUP(wait_queue_fini) struct wait_queue queue = {0};
     const struct wait_queue_entry *own, *blocker;
 
     wait_queue_read(&queue, r, buf_slice(&l->queue_prefix));
@@ -311,7 +310,6 @@ static void grant_or_wait(struct lock *l, const Etcdserverpb__RangeResponse *r)
         wait_for(l, blocker, queue.rev);
     else
         grant(l, queue.rev);
-    wait_queue_fini(&queue);
 }
 
 static void on_queue_read(void *arg, enum status st, struct slice message, struct slice text)
@@ -331,17 +329,13 @@ static void on_queue_read(void *arg, enum status st, struct slice message, struc
 
 struct grpc_request *lock_request_queue(struct lock *l, grpc_done_fn done)
 {
-    struct buf request = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf request = {0}, end = {0};
     struct range_args a = {.key = buf_slice(&l->queue_prefix)};
-    struct grpc_request *call;
 
     ns_prefix_end(a.key, &end);
     a.end = buf_slice(&end);
     request_range(&request, &a);
-    call = store_call(l->all->fs, PATH_RANGE, buf_slice(&request), done, l);
-    buf_fini(&request);
-    buf_fini(&end);
-    return call;
+    return store_call(l->all->fs, PATH_RANGE, buf_slice(&request), done, l);
 }
 
 void lock_read_queue(void *arg)
@@ -450,14 +444,13 @@ static void send_extension(struct op *op, const struct wait_queue *queue)
 {
     struct lock *l = lock_of(op), *base = l->base;
     struct slice key = buf_slice(&base->fence.key), prefix = buf_slice(&base->queue_prefix);
-    struct ranges now = {0};
-    struct buf value = {0}, after_key = {0};
+    CLEANUP(ranges_fini) struct ranges now = {0};
+    CLEANUP(buf_fini) struct buf value = {0}, after_key = {0};
     int64_t rev = queue ? queue->rev : base->alone_rev;
 
     ranges_copy(&now, &base->ranges);
     ranges_set(&now, &l->ranges.list[0]);
     if (now.count > RANGES_MAX) {
-        ranges_fini(&now);
         fail_request(op, ENOLCK);
         return;
     }
@@ -475,9 +468,6 @@ static void send_extension(struct op *op, const struct wait_queue *queue)
             txn_if_there(&op->request, queue->list[i].key);
     txn_put(&op->request, TXN_THEN, key, buf_slice(&value), base->lease);
     add_queue_read(op, base, TXN_ELSE);
-    ranges_fini(&now);
-    buf_fini(&value);
-    buf_fini(&after_key);
     lock_write_key(op, on_extended);
 }
 
@@ -507,7 +497,7 @@ static void on_extended(struct op *op, enum status st, struct slice response)
     struct lock *l = lock_of(op);
     const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
     const struct wait_queue_entry *own, *holder;
-    struct wait_queue queue;
+    CLEANUP(wait_queue_fini) struct wait_queue queue = {0};
 
     if (r && r->succeeded) {
         apply_extension(l, r->header->revision);
@@ -530,7 +520,6 @@ static void on_extended(struct op *op, enum status st, struct slice response)
         wait_for(l, holder, queue.rev);
         op_end(op);
     }
-    wait_queue_fini(&queue);
 }
 
 /* ---- joining the queue ---- */
@@ -552,8 +541,7 @@ static void on_enqueued(struct op *op, enum status st, struct slice response)
 {
     struct lock *l = lock_of(op);
     const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
-    struct wait_queue queue;
-    bool is_free;
+    CLEANUP(wait_queue_fini) struct wait_queue queue = {0};
 
     if (r && !r->succeeded && !l->is_blocking)
         l->lease = 0; /* no key was made */
@@ -565,10 +553,8 @@ static void on_enqueued(struct op *op, enum status st, struct slice response)
         return;
     }
     wait_queue_read(&queue, txn_answer(r, 0), buf_slice(&l->queue_prefix));
-    is_free = !wait_queue_find_conflict(&queue, buf_slice(&l->fence.key), &l->ranges.list[0]);
-    wait_queue_fini(&queue);
     l->alone_rev = r->header->revision;
-    if (is_free)
+    if (!wait_queue_find_conflict(&queue, buf_slice(&l->fence.key), &l->ranges.list[0]))
         start_request(op);
     else
         fail_request(op, EWOULDBLOCK);
@@ -584,7 +570,7 @@ static void enqueue(struct op *op)
 {
     struct lock *l = lock_of(op);
     struct slice prefix = buf_slice(&l->queue_prefix);
-    struct buf value = {0};
+    CLEANUP(buf_fini) struct buf value = {0};
 
     if (!is_repeated(l))
         wait_queue_entry_key(prefix, (uint64_t)l->all->lease, l->owner, ++l->all->last_number, &l->fence.key);
@@ -599,7 +585,6 @@ static void enqueue(struct op *op)
     txn_put(&op->request, TXN_THEN, buf_slice(&l->fence.key), buf_slice(&value), l->lease);
     add_queue_read(op, l, TXN_THEN);
     add_queue_read(op, l, TXN_ELSE);
-    buf_fini(&value);
     lock_write_key(op, on_enqueued);
 }
 

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "fsd/offline/offline_cache.h"
 
@@ -62,7 +63,7 @@ static void put_key(struct op *op)
 {
     struct lock *l = lock_of(op);
     struct range_args own = {0};
-    struct buf value = {0};
+    CLEANUP(buf_fini) struct buf value = {0};
 
     if (l->state != LOCK_HELD) {
         op_end(op);
@@ -78,7 +79,6 @@ static void put_key(struct op *op)
     txn_put(&op->request, TXN_THEN, own.key, buf_slice(&value), l->lease);
     txn_range(&op->request, TXN_THEN, &own);
     txn_range(&op->request, TXN_ELSE, &own);
-    buf_fini(&value);
     lock_write_key(op, on_registered);
 }
 

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "fskeys/renewal.h"
@@ -60,7 +61,7 @@ static void on_renewal(void *arg)
     struct locks *all = arg;
     struct fs *fs = all->fs;
     Etcdserverpb__LeaseKeepAliveRequest r = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     if (TAILQ_EMPTY(&all->list))
         all->lease = 0;
@@ -71,7 +72,6 @@ static void on_renewal(void *arg)
     store_pack(&r.base, &request);
     store_call(fs, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), on_renewed, all);
     all->renewals++;
-    buf_fini(&request);
     loop_timer_set(fs->loop, &all->renew, renewal_next_ns(SESSION_TTL_S, loop_now_ns(fs->loop)));
 }
 

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/tree.h"
 
@@ -163,7 +164,7 @@ static void write_ranges(struct op *op)
 {
     struct lock *l = lock_of(op);
     struct range_args own = {.key = buf_slice(&l->fence.key)};
-    struct buf value = {0};
+    CLEANUP(buf_fini) struct buf value = {0};
 
     if (l->state != LOCK_HELD) {
         op_end(op);
@@ -175,7 +176,6 @@ static void write_ranges(struct op *op)
     txn_if_mod(&op->request, own.key, l->mod_rev);
     txn_put(&op->request, TXN_THEN, own.key, buf_slice(&value), l->lease);
     txn_range(&op->request, TXN_ELSE, &own);
-    buf_fini(&value);
     lock_write_key(op, on_written);
 }
 

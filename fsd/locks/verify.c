@@ -9,6 +9,8 @@
 #include "fsd/client/history.h"
 #include "fsd/locks/lock.h"
 
+#include "common/cleanup.h"
+
 static bool needs_check(const struct lock *l)
 {
     return l->lease && !l->is_offline && !l->is_extension && (l->state == LOCK_GRANTED || l->fence.is_active);
@@ -45,13 +47,12 @@ static void on_deleted(void *arg, enum status st, struct slice message, struct s
 static void delete_key(struct lock *l)
 {
     Etcdserverpb__DeleteRangeRequest r = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     r.key = (ProtobufCBinaryData){.len = buf_len(&l->fence.key), .data = l->fence.key.data + l->fence.key.start};
     store_pack(&r.base, &request);
     history_hold(l->all->fs);
     l->check = store_call(l->all->fs, PATH_DELETE, buf_slice(&request), on_deleted, l);
-    buf_fini(&request);
 }
 
 /*
@@ -95,7 +96,7 @@ static void withdraw_grant(struct lock *l)
 
 static void compare(struct lock *l, const Etcdserverpb__RangeResponse *r)
 {
-    struct wait_queue queue;
+    CLEANUP(wait_queue_fini) struct wait_queue queue = {0};
     const struct wait_queue_entry *own;
 
     wait_queue_read(&queue, r, buf_slice(&l->queue_prefix));
@@ -110,7 +111,6 @@ static void compare(struct lock *l, const Etcdserverpb__RangeResponse *r)
         if (own)
             delete_key(l);
     }
-    wait_queue_fini(&queue);
 }
 
 static void on_queue(void *arg, enum status st, struct slice message, struct slice text)

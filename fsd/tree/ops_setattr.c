@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
@@ -148,7 +149,7 @@ static void add_state_reads(struct op *op, enum txn_branch branch)
 {
     struct range_args a = {.key = ino_key(op->ino), .keys_only = true};
     bool is_dir = op->ino->kind == INO_DIR;
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
 
     if (is_dir) {
         ns_prefix_end(a.key, &op->key2);
@@ -162,7 +163,6 @@ static void add_state_reads(struct op *op, enum txn_branch branch)
         attributes_stamp_key(a.key, &name);
         txn_range(&op->request, branch, &(struct range_args){.key = buf_slice(&name)});
     }
-    buf_fini(&name);
 }
 
 static void write_attributes(struct op *op)
@@ -170,7 +170,7 @@ static void write_attributes(struct op *op)
     struct setattr_state *s = state_of(op);
     struct slice key = ino_key(op->ino);
     bool dir = op->ino->kind == INO_DIR;
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
     struct range_args after = {.keys_only = true};
     int error = attributes_change(&s->old, &s->change, &s->file, &op->fs->arena, &s->message);
 
@@ -192,7 +192,6 @@ static void write_attributes(struct op *op)
     txn_put(&op->request, TXN_THEN, after.key, buf_slice(&s->message), 0);
     txn_range(&op->request, TXN_THEN, &after);
     add_state_reads(op, TXN_ELSE);
-    buf_fini(&name);
     op_call(op, PATH_TXN, false, on_written);
 }
 

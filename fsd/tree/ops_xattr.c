@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/tree/setattr.h"
@@ -98,23 +99,21 @@ static void reply_value(struct op *op, struct ino *i)
 {
     const char *name = ((const struct xattr_read *)op->own)->name;
     enum metadata m = find_metadata(name);
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     struct slice value;
 
     if (m != META_NONE ? format_metadata(i, m, &text) : attributes_extended(message_of(i), slice_of_text(name), &op->fs->arena, &value))
         reply(op, m != META_NONE ? buf_slice(&text) : value);
     else
         op_fail(op, ENODATA);
-    buf_fini(&text);
 }
 
 static void reply_names(struct op *op, struct ino *i)
 {
-    struct buf names = {0};
+    CLEANUP(buf_fini) struct buf names = {0};
 
     attributes_list_extended(message_of(i), &op->fs->arena, &names);
     reply(op, buf_slice(&names));
-    buf_fini(&names);
 }
 
 /* ---- raftfs.author ---- */
@@ -126,7 +125,7 @@ static void request_author(struct op *op);
 static void on_author(struct op *op, enum status st, struct slice response)
 {
     const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, response);
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     if (!r) {
         op_fail_status(op, st);
@@ -138,7 +137,6 @@ static void on_author(struct op *op, enum status st, struct slice response)
     } else {
         op_fail(op, ENODATA); /* deleted, written by the cluster itself, or the store records no authors */
     }
-    buf_fini(&text);
 }
 
 /* The author is not cached: it is rarely read, and would cost memory in each inode. */

@@ -7,6 +7,8 @@
 #include "fsd/cache/listed_inodes.h"
 #include "fsd/tree/resolve.h"
 
+#include "common/cleanup.h"
+
 /* Returns the parent directory, or an empty slice if it needs no marker: the root, or the directory of a %value. */
 static struct slice directory_of(const struct op *op)
 {
@@ -48,7 +50,7 @@ static void ranges_fini(struct ranges *s)
 /* Without a marker, the best witness is the last file, because rm -r removes it last. */
 void parent_marker_note_listing(struct ino *dir, const struct listing *l)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     if (l->has_marker)
         buf_append_slice(&key, ino_key(dir));
@@ -59,7 +61,6 @@ void parent_marker_note_listing(struct ino *dir, const struct listing *l)
     }
     blob_unref(dir->witness);
     dir->witness = blob_new(buf_slice(&key));
-    buf_fini(&key);
 }
 
 /* Returns the witness from the last listing, unless it is the key to remove or may belong to another directory, as after a rename. */

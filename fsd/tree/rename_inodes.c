@@ -2,6 +2,7 @@
 /* Moves inodes and open files to their new keys after a rename. Their cached state may predate the rename, so it is invalidated. */
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
@@ -79,7 +80,7 @@ static void detach_other_views(struct fs *fs, const struct view *view, struct sl
 
 static void move_keys(struct fs *fs, const struct view *view, struct slice from, struct slice to)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     struct ino *i, *next;
     struct file *f, *after;
 
@@ -95,7 +96,6 @@ static void move_keys(struct fs *fs, const struct view *view, struct slice from,
         replace_prefix(file_key(f), from, to, &key);
         file_set_key(&fs->table.files, f, buf_slice(&key));
     }
-    buf_fini(&key);
 }
 
 /* Leaves page cache readers on their old inode and gives the name a new one. Must run before the move. */

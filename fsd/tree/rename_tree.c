@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/tree/commit_txn.h"
@@ -100,7 +101,7 @@ static void if_unchanged(struct op *op, const Mvccpb__KeyValue *kv)
 static void if_vacant(struct op *op, const Mvccpb__KeyValue *marker)
 {
     struct rename *m = rename_of(op);
-    struct buf first = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf first = {0}, end = {0};
 
     ns_prefix_end(buf_slice(&m->to_end), &end);
     buf_append_slice(&first, buf_slice(&m->to_end));
@@ -110,8 +111,6 @@ static void if_vacant(struct op *op, const Mvccpb__KeyValue *marker)
     }
     txn_if_create(&op->request, buf_slice(&first), buf_slice(&end), 0);
     txn_if_create(&op->request, buf_slice(&m->to), slice_of(NULL, 0), 0);
-    buf_fini(&first);
-    buf_fini(&end);
 }
 
 static bool is_within(struct slice name, struct slice prefix)

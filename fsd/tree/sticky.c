@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <linux/capability.h>
 
+#include "common/cleanup.h"
 #include "fsd/access/caller.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/client/process.h"
@@ -13,7 +14,7 @@
 static void add_reads(struct op *op, bool is_dir, struct slice key, bool serializable)
 {
     struct range_args first = {.key = key, .serializable = serializable, .limit = 1};
-    struct buf other = {0};
+    CLEANUP(buf_fini) struct buf other = {0};
 
     if (!key.len)
         return;
@@ -25,7 +26,6 @@ static void add_reads(struct op *op, bool is_dir, struct slice key, bool seriali
     attributes_key(is_dir, key, &other);
     txn_range(&op->request, TXN_THEN, &(struct range_args){.key = buf_slice(&other), .serializable = serializable});
     op->sticky.results += RESULTS;
-    buf_fini(&other);
 }
 
 void sticky_add_reads(struct op *op, const struct sticky_name *names, size_t count, bool serializable)
@@ -46,7 +46,7 @@ static void take_owner(struct op *op, bool is_dir, struct slice key, const Etcds
 {
     const Mvccpb__KeyValue *first = txn_kv(r, *at), *own = first && first->key.len == key.len ? first : NULL;
     struct attributes a;
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
 
     if (!key.len)
         return;
@@ -55,7 +55,6 @@ static void take_owner(struct op *op, bool is_dir, struct slice key, const Etcds
     attributes_key(is_dir, key, &name);
     txn_if_create(&op->sticky.conditions, key, slice_of(NULL, 0), own ? own->create_revision : 0);
     txn_if_mod(&op->sticky.conditions, buf_slice(&name), a.rev);
-    buf_fini(&name);
     if (first && (is_dir || !kv_is_empty_marker(first)))
         *uid = attr_uid(op->fs, own ? attributes_of_key(&a, own) : NULL);
 }

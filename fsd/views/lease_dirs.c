@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/mem.h"
 #include "common/order.h"
@@ -32,7 +33,7 @@ static void add_keys(struct fs *fs, struct virtual_dir *d, struct lease_op *s, s
         uint32_t len = read_le32(&r);
         struct slice key = read_slice(&r, len), rest;
         const uint8_t *slash;
-        struct buf name = {0};
+        CLEANUP(buf_fini) struct buf name = {0};
         if (!slice_has_prefix(key, prefix) || !key.len || !key.data[0])
             continue;
         rest = slice_of(key.data + prefix.len, key.len - prefix.len);
@@ -40,7 +41,6 @@ static void add_keys(struct fs *fs, struct virtual_dir *d, struct lease_op *s, s
         ns_name_of(slash ? slice_of(rest.data, (size_t)(slash - rest.data)) : rest, prefix.len == buf_len(&fs->root), &name);
         buf_append_byte(&name, slash ? '/' : '.'); /* the last byte encodes the type */
         names[count++] = mem_text(buf_text(&name));
-        buf_fini(&name);
     }
     qsort(names, count, sizeof *names, order_texts);
     for (size_t i = 0; i < count; i++) {

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/codec.h"
 #include "common/log.h"
@@ -113,12 +114,11 @@ static void ignore_response(void *arg, enum status st, struct slice message, str
 void lease_revoke_in_background(struct fs *fs, int64_t id)
 {
     Etcdserverpb__LeaseRevokeRequest r = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     r.id = id;
     store_pack(&r.base, &request);
     store_call(fs, PATH_LEASE_REVOKE, buf_slice(&request), ignore_response, fs);
-    buf_fini(&request);
 }
 
 /* ---- holding ---- */
@@ -163,15 +163,13 @@ static void on_successor(void *arg, enum status st, struct slice message, struct
  */
 static void find_successor(struct lease_file *f)
 {
-    struct buf request = {0}, key = {0};
+    CLEANUP(buf_fini) struct buf request = {0}, key = {0};
     struct range_args a = {0};
 
     lease_name_key(lease_path_of(f->ino).name, &key);
     a.key = buf_slice(&key);
     request_range(&request, &a);
     f->call = grpc_unary_start(f->fs->channel, UNARY_GATED, PATH_RANGE, buf_slice(&request), store_timeout(f->fs), on_successor, f);
-    buf_fini(&key);
-    buf_fini(&request);
 }
 
 /* The restored store may give the name's create revision to another lease. */
@@ -205,7 +203,7 @@ static void on_renewal(void *arg)
 {
     struct lease_file *f = arg;
     Etcdserverpb__LeaseKeepAliveRequest r = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     if (!f->is_holder)
         return;
@@ -216,7 +214,6 @@ static void on_renewal(void *arg)
         f->call = store_call(f->fs, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), on_held, f);
     else if (renewal_may_overlap(HOLD_TTL_S, grpc_channel_is_transferring(f->fs->channel)))
         store_call(f->fs, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), ignore_response, f->fs);
-    buf_fini(&request);
 }
 
 /* Returns whether the lease has other holders on this mount. If so, makes them responsible for revoking it. */
@@ -349,8 +346,7 @@ struct lease_opening {
 
 static struct blob *format_content(enum file_type type, const struct lease_op *s)
 {
-    struct buf text = {0};
-    struct blob *content;
+    CLEANUP(buf_fini) struct buf text = {0};
 
     if (type == TTL || type == REMAINING)
         buf_printf(&text, "%" PRId64 "\n", type == TTL ? s->ttl_s : s->remaining_s);
@@ -358,9 +354,7 @@ static struct blob *format_content(enum file_type type, const struct lease_op *s
         buf_printf(&text, "%016" PRIx64 "\n", (uint64_t)s->id);
     else if (files[type].text)
         buf_append_text(&text, files[type].text);
-    content = blob_new(buf_slice(&text));
-    buf_fini(&text);
-    return content;
+    return blob_new(buf_slice(&text));
 }
 
 static void begin_holding(struct lease_file *f, const struct lease_opening *o)

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/history.h"
@@ -55,38 +56,31 @@ static void file_key_of(struct slice name, const char *file, struct buf *ret_key
 /* Returns the directory with this prefix below keys/, or the lease's own directory if directory is NULL. */
 static struct ino *dir_of(struct fs *fs, struct slice name, const struct slice *directory)
 {
-    struct buf key = {0};
-    struct ino *i;
+    CLEANUP(buf_fini) struct buf key = {0};
 
     file_key_of(name, directory ? KEYS_DIRECTORY : "", &key);
     if (directory)
         buf_append_slice(&key, *directory);
-    i = ino_get(&fs->table, VIEW_LEASES, INO_DIR, buf_slice(&key));
-    buf_fini(&key);
-    return i;
+    return ino_get(&fs->table, VIEW_LEASES, INO_DIR, buf_slice(&key));
 }
 
 static struct ino *file_of(struct fs *fs, struct slice name, const char *file)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     struct ino *i;
 
     file_key_of(name, file, &key);
     i = ino_get(&fs->table, VIEW_LEASES, INO_FILE, buf_slice(&key));
     i->size = lease_file_size(file);
-    buf_fini(&key);
     return i;
 }
 
 const struct ino *lease_file_inode(struct fs *fs, struct slice name, const char *file)
 {
-    struct buf key = {0};
-    const struct ino *i;
+    CLEANUP(buf_fini) struct buf key = {0};
 
     file_key_of(name, file, &key);
-    i = ino_find(&fs->table, VIEW_LEASES, INO_FILE, buf_slice(&key));
-    buf_fini(&key);
-    return i;
+    return ino_find(&fs->table, VIEW_LEASES, INO_FILE, buf_slice(&key));
 }
 
 /* ---- finding a lease ---- */
@@ -443,7 +437,7 @@ static void on_owner_recorded(struct op *op, enum status st, struct slice respon
 static void on_granted(struct op *op, enum status st, struct slice response)
 {
     const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, response, &etcdserverpb__lease_grant_response__descriptor);
-    struct buf owner = {0};
+    CLEANUP(buf_fini) struct buf owner = {0};
 
     if (!r) {
         op_fail(op, st == ST_OK ? EIO : st == ST_LEASE_EXISTS ? EEXIST : lease_error(st));
@@ -457,7 +451,6 @@ static void on_granted(struct op *op, enum status st, struct slice response)
     local_holder_describe(op->fs, fuse_req_ctx(op->req)->uid, local_holder_of_lease(op_pid(op)), &op->holder);
     lease_owner_encode(op, &owner);
     create_name_key(op, buf_slice(&owner), on_owner_recorded);
-    buf_fini(&owner);
 }
 
 static void lease_mkdir(struct op *op, const char *name, mode_t mode)

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "fsd/client/blocked_calls.h"
@@ -114,7 +115,7 @@ static bool is_behind(const struct status_query *t)
 
 static void print_health(const struct status_query *t, struct buf *out)
 {
-    struct buf failures = {0};
+    CLEANUP(buf_fini) struct buf failures = {0};
 
     grpc_channel_list_failures(t->fs->channel, &failures);
     health_append(&(struct health_facts){.is_connected = grpc_channel_is_connected(t->fs->channel),
@@ -131,7 +132,6 @@ static void print_health(const struct status_query *t, struct buf *out)
                                          .is_behind = is_behind(t),
                                          .status = t->status},
                   out);
-    buf_fini(&failures);
 }
 
 static void print_warnings(const struct status_query *t, struct buf *out)
@@ -258,11 +258,10 @@ static const struct status_file *file_named(struct slice name)
 static void reply(struct op *op)
 {
     const struct status_query *t = op->own;
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     t->file->print(t, &text);
     virtual_file_open(op, buf_slice(&text));
-    buf_fini(&text);
 }
 
 static void reply_age(struct op *op)

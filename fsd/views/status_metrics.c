@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/metrics.h"
 #include "fsd/client/blocked_calls.h"
@@ -27,7 +28,7 @@ static void write_errors(const struct op_queues *ops, struct metrics *m)
 void status_metrics_append(const struct fs *fs, bool is_current, uint64_t age_s, struct buf *out)
 {
     const struct grpc_channel_counters *store = grpc_channel_counters(fs->channel);
-    struct metrics m = {0};
+    CLEANUP(metrics_fini) struct metrics m = {0};
 
     metrics_label_text(&m, "mountpoint", fs->mountpoint);
     metrics_share_labels(&m);
@@ -48,5 +49,4 @@ void status_metrics_append(const struct fs *fs, bool is_current, uint64_t age_s,
     metrics_counter(&m, "raftfs_store_sent_bytes_total", store->sent_bytes, "Bytes sent to the store.");
     metrics_counter(&m, "raftfs_store_received_bytes_total", store->received_bytes, "Bytes received from the store.");
     buf_append_slice(out, buf_slice(&m.text));
-    metrics_fini(&m);
 }

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "proto/problem_set.h"
 
 #define RUN_STATUS "Run raftctl status."
@@ -53,20 +54,18 @@ void warnings_append_failure(enum status st, struct buf *out)
 
 void warnings_append_offline_cache(int error, struct buf *out)
 {
-    struct buf message = {0};
+    CLEANUP(buf_fini) struct buf message = {0};
 
     if (!error)
         return;
     buf_printf(&message, "this mount cannot save its offline cache: %s", strerror(error));
     append_line(PROBLEM_OFFLINE_CACHE, buf_text(&message), problem_types[PROBLEM_OFFLINE_CACHE].remedy, out);
-    buf_fini(&message);
 }
 
 void warnings_append_certificate(int64_t expiry_s, int64_t now_s, struct buf *out)
 {
-    struct buf message = {0};
+    CLEANUP(buf_fini) struct buf message = {0};
 
     if (report_check_client_certificate(expiry_s, now_s, &message))
         append_line(PROBLEM_CLIENT_CERTIFICATE, buf_text(&message), problem_types[PROBLEM_CLIENT_CERTIFICATE].remedy, out);
-    buf_fini(&message);
 }

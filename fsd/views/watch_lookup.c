@@ -2,6 +2,7 @@
 /* Lookup below .watch (watch_path.h). */
 #include <errno.h>
 
+#include "common/cleanup.h"
 #include "fsd/client/permitted.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/views/watch_reader.h"
@@ -59,11 +60,10 @@ void watch_probe(struct op *op, int64_t rev, void (*then)(struct op *op, bool ex
 
 static void reply(struct op *op, enum ino_kind kind, const struct watch_path *w)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     watch_path_encode(w, &key);
     op_set_ino(op, ino_get(&op->fs->table, VIEW_WATCH, kind, buf_slice(&key)));
-    buf_fini(&key);
     op->ino->is_value = kind == INO_FILE && lookup_of(op)->is_value;
     op_reply_entry(op, op->ino, false);
 }
@@ -124,7 +124,7 @@ struct ino *watch_tree_dir(struct fs *fs, struct ino *dir)
 void watch_lookup_name(struct op *op, const char *name)
 {
     struct watch_path dir = watch_path_decode(ino_key(op->parent)), found = dir;
-    struct buf tree_name = {0};
+    CLEANUP(buf_fini) struct buf tree_name = {0};
 
     if (dir.kind == WATCH_PATH_SINCE) {
         found.kind = WATCH_PATH_NAME;
@@ -144,5 +144,4 @@ void watch_lookup_name(struct op *op, const char *name)
         reply(op, INO_DIR, &found);
     else
         op_fail(op, ENOENT);
-    buf_fini(&tree_name);
 }

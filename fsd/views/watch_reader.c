@@ -9,6 +9,7 @@
 #include <string.h>
 #include <uthash.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "fsd/access/caller.h"
@@ -248,7 +249,7 @@ static struct change change_of(struct fs *fs, const Mvccpb__Event *e)
 {
     struct slice key = slice_of(e->kv->key.data, e->kv->key.len);
     struct change c = {.key = key, .is_delete = e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE};
-    struct buf owner = {0};
+    CLEANUP(buf_fini) struct buf owner = {0};
 
     if (attributes_owner_key(key, &owner)) {
         c.key = arena_copy(&fs->arena, buf_slice(&owner));
@@ -257,14 +258,13 @@ static struct change change_of(struct fs *fs, const Mvccpb__Event *e)
     } else {
         c.no_file = c.is_delete || (slice_ends_with_slash(key) && !kv_size(e->kv));
     }
-    buf_fini(&owner);
     return c;
 }
 
 /* Returns whether the line says "delete". For a directory's reader, also sets f->path; a marker appears as "DIR/". */
 static bool describe(struct watch_reader *f, const struct change *c)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     if (!is_recursive(f->topic))
         return c->no_file;
@@ -275,7 +275,6 @@ static bool describe(struct watch_reader *f, const struct change *c)
     if (!buf_len(&path))
         buf_append_text(&path, "./");
     watch_buffer_escape(buf_slice(&path), &f->path);
-    buf_fini(&path);
     return c->is_delete;
 }
 
@@ -430,7 +429,7 @@ static void on_history_end(void *arg, enum status st, struct slice message, stru
 static void start_history(struct watch_reader *f)
 {
     struct fs *fs = f->fs;
-    struct buf request = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf request = {0}, end = {0};
     struct slice key;
 
     topic_range(fs, f->topic, &key, &end);
@@ -439,8 +438,6 @@ static void start_history(struct watch_reader *f)
     grpc_stream_send(f->history, buf_slice(&request));
     f->settling = (struct watch_progress){0};
     watch_buffer_begin_history(&f->buffer);
-    buf_fini(&request);
-    buf_fini(&end);
 }
 
 static void start_history_if_needed(struct watch_reader *f)
@@ -498,7 +495,7 @@ static void on_new_start(struct fs *fs)
 
 static void on_tick(struct fs *fs)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     struct watch_reader *f;
 
     request_watch_progress(&request);
@@ -507,7 +504,6 @@ static void on_tick(struct fs *fs)
         if (f->history)
             grpc_stream_send(f->history, buf_slice(&request));
     }
-    buf_fini(&request);
 }
 
 /* ---- open and close ---- */
@@ -529,7 +525,7 @@ static struct watch_reader *watch_reader_new(fuse_req_t req, const struct ino *i
     struct fs *fs = fs_of(req);
     struct watch_path w = watch_path_decode(ino_key(i));
     struct watch_reader *f = mem_zero(sizeof *f);
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     f->fs = fs;
     f->topic = topic_get(fs->watch_readers, w.kind, w.key);
@@ -541,7 +537,6 @@ static struct watch_reader *watch_reader_new(fuse_req_t req, const struct ino *i
     if (i->is_value)
         buf_append_text(&path, "/%value");
     watch_buffer_escape(buf_slice(&path), &f->path);
-    buf_fini(&path);
     TAILQ_INIT(&f->waiting);
     TAILQ_INSERT_TAIL(&f->topic->readers, f, in_topic);
     TAILQ_INSERT_TAIL(&fs->watch_readers->all, f, link);
