@@ -8,6 +8,7 @@ libfskeys_a_SOURCES = \
 	fskeys/attributes.c fskeys/attributes.h \
 	fskeys/author.c fskeys/author.h \
 	fskeys/blob.h \
+	fskeys/call.h \
 	fskeys/failover.c fskeys/failover.h \
 	fskeys/fuse_module.c fskeys/fuse_module.h \
 	fskeys/holder.c fskeys/holder.h \

@@ -8,6 +8,7 @@
 #include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/mem.h"
+#include "fskeys/call.h"
 #include "fskeys/request.h"
 
 #define POLL_NS (20 * NS_PER_MS) /* a channel has no callback for a refused connection */
@@ -91,18 +92,11 @@ static void on_leader_required(void *arg, enum status st, struct slice message, 
         q->state = QUORUM_LOST;
 }
 
-static void cancel_request(struct grpc_request **request)
-{
-    if (*request)
-        grpc_cancel(*request);
-    *request = NULL;
-}
-
 static void end_first_step(struct quorum_check *q)
 {
-    cancel_request(&q->status_request);
-    cancel_request(&q->members_request);
-    cancel_request(&q->leader_request);
+    call_cancel(&q->status_request);
+    call_cancel(&q->members_request);
+    call_cancel(&q->leader_request);
 }
 
 static uint64_t connected_id(const struct quorum_check *q)
@@ -124,7 +118,7 @@ static void append_name(const Etcdserverpb__Member *m, struct buf *out)
 static void on_probe(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct probe *p = arg;
-    Etcdserverpb__StatusResponse *r = st == ST_OK ? etcdserverpb__status_response__unpack(NULL, message.len, message.data) : NULL;
+    CLEANUP(response_cleanup) Etcdserverpb__StatusResponse *r = call_decode(st, message, &etcdserverpb__status_response__descriptor);
 
     (void)text;
     p->request = NULL;
@@ -134,8 +128,6 @@ static void on_probe(void *arg, enum status st, struct slice message, struct sli
     } else if (r || (st != ST_UNREACHABLE && st != ST_DEADLINE)) { /* a rejection also shows that the member runs */
         p->finding = r && r->leader ? HAS_LEADER : RUNNING;
     }
-    if (r)
-        etcdserverpb__status_response__free_unpacked(r, NULL);
 }
 
 static void start_probe(struct quorum_check *q, struct probe *p, const struct url *url)
@@ -222,7 +214,7 @@ static bool poll_probe(struct probe *p, bool is_late)
         buf_append_text(&p->detail, ": no response");
     }
     if (p->finding != PROBING)
-        cancel_request(&p->request);
+        call_cancel(&p->request);
     return p->finding == PROBING;
 }
 
@@ -370,7 +362,7 @@ void quorum_check_cancel(struct quorum_check *q)
     end_first_step(q);
     loop_timer_cancel(q->loop, &q->timer);
     for (struct probe *p = q->probes; p < q->probes + q->probe_count; p++) {
-        cancel_request(&p->request);
+        call_cancel(&p->request);
         grpc_channel_free(p->channel);
         buf_fini(&p->name);
         buf_fini(&p->detail);

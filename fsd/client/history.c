@@ -6,6 +6,7 @@
 #include "common/log.h"
 #include "fsd/client/store.h"
 #include "fsd/client/subscriber.h"
+#include "fskeys/call.h"
 
 #define RETRY_NS (200 * NS_PER_MS)
 
@@ -23,9 +24,7 @@ static void set_state(struct fs *fs, enum history_state state)
 
 static void cancel(struct fs *fs)
 {
-    if (fs->history->call)
-        grpc_cancel(fs->history->call);
-    fs->history->call = NULL;
+    call_cancel(&fs->history->call);
     fs->history->reads_no_key = false;
     loop_timer_cancel(fs->loop, &fs->history->retry);
 }

@@ -6,6 +6,7 @@
 #include "common/cleanup.h"
 #include "common/mem.h"
 #include "fsd/client/store.h"
+#include "fskeys/call.h"
 #include "proto/attributes.h"
 
 #define PREFETCHED_BYTES_MAX 65536u /* a larger value would delay the earlier events by more than the round trip that it saves */
@@ -56,7 +57,7 @@ static void on_range(void *arg, enum status st, struct slice message, struct sli
     struct value_fetch *f = arg;
 
     (void)text;
-    f->range = st == ST_OK ? etcdserverpb__range_response__unpack(NULL, message.len, message.data) : NULL;
+    f->range = call_decode(st, message, &etcdserverpb__range_response__descriptor);
     if (f->range && f->range->n_kvs && f->range->kvs[0]->mod_revision > f->last_rev)
         f->last_rev = f->range->kvs[0]->mod_revision; /* or each event in between would download it again */
     f->bytes = message.len;

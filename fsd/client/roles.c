@@ -13,6 +13,7 @@
 #include "fsd/client/store.h"
 #include "fsd/client/subscriber.h"
 #include "fsd/client/watch.h"
+#include "fskeys/call.h"
 #include "proto/auth.pb-c.h"
 #include "proto/wire.h"
 
@@ -120,8 +121,8 @@ static void fetch_next_role(struct rights *r)
 static void on_role(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct rights *r = arg;
-    Etcdserverpb__AuthRoleGetResponse *role =
-        st == ST_OK ? etcdserverpb__auth_role_get_response__unpack(NULL, message.len, message.data) : NULL;
+    CLEANUP(response_cleanup)
+    Etcdserverpb__AuthRoleGetResponse *role = call_decode(st, message, &etcdserverpb__auth_role_get_response__descriptor);
 
     (void)text;
     r->call = NULL;
@@ -132,8 +133,6 @@ static void on_role(void *arg, enum status st, struct slice message, struct slic
                                                                            : KEY_PERMISSION_READ | KEY_PERMISSION_WRITE;
         key_permissions_add(&r->fetched, rights, slice_of(p->key.data, p->key.len), slice_of(p->range_end.data, p->range_end.len));
     }
-    if (role)
-        etcdserverpb__auth_role_get_response__free_unpacked(role, NULL);
     if (st == ST_OK || st == ST_ROLE_NOT_FOUND) { /* the role may have been deleted meanwhile */
         free(r->roles[--r->role_count]);
         fetch_next_role(r);
@@ -145,8 +144,8 @@ static void on_role(void *arg, enum status st, struct slice message, struct slic
 static void on_user(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct rights *r = arg;
-    Etcdserverpb__AuthUserGetResponse *user =
-        st == ST_OK ? etcdserverpb__auth_user_get_response__unpack(NULL, message.len, message.data) : NULL;
+    CLEANUP(response_cleanup)
+    Etcdserverpb__AuthUserGetResponse *user = call_decode(st, message, &etcdserverpb__auth_user_get_response__descriptor);
 
     (void)text;
     r->call = NULL;
@@ -157,7 +156,6 @@ static void on_user(void *arg, enum status st, struct slice message, struct slic
     r->roles = mem_zero((user->n_roles + 1) * sizeof *r->roles);
     for (; r->role_count < user->n_roles; r->role_count++)
         r->roles[r->role_count] = mem_text(user->roles[r->role_count]);
-    etcdserverpb__auth_user_get_response__free_unpacked(user, NULL);
     fetch_next_role(r);
 }
 
@@ -165,15 +163,13 @@ static void on_user(void *arg, enum status st, struct slice message, struct slic
 static void on_status(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct rights *r = arg;
-    Etcdserverpb__AuthStatusResponse *status =
-        st == ST_OK ? etcdserverpb__auth_status_response__unpack(NULL, message.len, message.data) : NULL;
+    CLEANUP(response_cleanup)
+    Etcdserverpb__AuthStatusResponse *status = call_decode(st, message, &etcdserverpb__auth_status_response__descriptor);
     bool is_off = status && !status->enabled;
 
     (void)text;
     r->call = NULL;
     r->fetched_revision = status && status->enabled ? status->authrevision : 0;
-    if (status)
-        etcdserverpb__auth_status_response__free_unpacked(status, NULL);
     if (is_off)
         install_full_access(r);
     else if (st == ST_UNREACHABLE || st == ST_TIMEOUT || (r->fetched_revision && r->fetched_revision == r->revision))

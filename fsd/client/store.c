@@ -48,6 +48,11 @@ int lease_error(enum status st)
     }
 }
 
+int lease_response_error(enum status st)
+{
+    return st == ST_OK ? EIO : lease_error(st);
+}
+
 struct grpc_timeout store_timeout(const struct fs *fs)
 {
     return (struct grpc_timeout){loop_now_ns(fs->loop) + fs->options.timeout_ns, fs->options.idle_timeout_ns};

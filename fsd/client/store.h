@@ -39,6 +39,8 @@ bool store_may_recover(enum status st);
 bool store_may_fail_over(const struct fs *fs, enum status st);
 /* Maps the status of a request to the Lease service to 0 or an errno. */
 int lease_error(enum status st);
+/* Returns the errno for such a request without a usable response. With ST_OK, that response was malformed. */
+int lease_response_error(enum status st);
 
 /* Returns the mount's timeout for a request that starts now. */
 struct grpc_timeout store_timeout(const struct fs *fs);

@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "fsd/client/store.h"
+#include "fskeys/call.h"
 
 #define BATCH_VALUES_MAX 64u
 #define BATCH_BYTES_MAX (1u << 20) /* unless it has only one value */
@@ -71,7 +72,7 @@ static void on_response(void *arg, enum status st, struct slice message, struct 
         b->is_compacted = true;
         return;
     }
-    b->response = st == ST_OK ? etcdserverpb__txn_response__unpack(NULL, message.len, message.data) : NULL;
+    b->response = call_decode(st, message, &etcdserverpb__txn_response__descriptor);
     for (unsigned n = 0; b->response && n < b->count; n++)
         b->values[n]->kv = txn_kv(b->response, n);
     b->has_ended = true;

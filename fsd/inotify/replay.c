@@ -11,6 +11,7 @@
 #include "fsd/client/watch.h"
 #include "fsd/client/op.h"
 #include "fsd/inotify/replay_queue.h"
+#include "fskeys/call.h"
 
 #define SIDE_MAX (REPLAY_QUEUE_MAX / 2) /* deletions, and puts, kept per revision; enough to detect a directory rename */
 #define POLL_NS NS_PER_MS               /* how often the head of the queue is checked */
@@ -138,13 +139,11 @@ static bool is_empty_range(const Etcdserverpb__TxnResponse *r, size_t n)
 static void on_dir_checked(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct replay_queue *all = arg;
-    Etcdserverpb__TxnResponse *r = st == ST_OK ? etcdserverpb__txn_response__unpack(NULL, message.len, message.data) : NULL;
+    CLEANUP(response_cleanup) Etcdserverpb__TxnResponse *r = call_decode(st, message, &etcdserverpb__txn_response__descriptor);
     bool has_changed = r && is_empty_range(r, 0) && is_empty_range(r, 1);
 
     (void)text;
     all->call = NULL;
-    if (r)
-        etcdserverpb__txn_response__free_unpacked(r, NULL);
     if (has_changed)
         replay_thread_submit(all->thread, &all->current->job);
     else

@@ -11,6 +11,7 @@
 #include "fsd/client/watch.h"
 #include "fsd/inotify/key_index.h"
 #include "fsd/offline/offline_cache.h"
+#include "fskeys/call.h"
 #include "proto/directory_ranges.h"
 
 #define PAGE_KEYS 10000
@@ -152,9 +153,7 @@ static void request_page(void *arg)
 
 static void cancel_scan(struct rescan *s)
 {
-    if (s->call)
-        grpc_cancel(s->call);
-    s->call = NULL;
+    call_cancel(&s->call);
     loop_timer_cancel(s->fs->loop, &s->retry);
 }
 

@@ -13,6 +13,7 @@
 #include "fsd/client/history.h"
 #include "fsd/client/local_holder.h"
 #include "fsd/client/watch.h"
+#include "fskeys/call.h"
 
 #define POLL_NS (2 * NS_PER_MS)    /* while waiting for the watch and for kernel invalidations */
 #define RETRY_NS (500 * NS_PER_MS) /* after a failed request or watch */
@@ -315,7 +316,7 @@ static void grant_or_wait(struct lock *l, const Etcdserverpb__RangeResponse *r)
 static void on_queue_read(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct lock *l = arg;
-    Etcdserverpb__RangeResponse *r = st == ST_OK ? etcdserverpb__range_response__unpack(NULL, message.len, message.data) : NULL;
+    CLEANUP(response_cleanup) Etcdserverpb__RangeResponse *r = call_decode(st, message, &etcdserverpb__range_response__descriptor);
 
     (void)text;
     l->queue_read = NULL;
@@ -323,8 +324,6 @@ static void on_queue_read(void *arg, enum status st, struct slice message, struc
         grant_or_wait(l, r);
     else
         lock_schedule(l, lock_read_queue, RETRY_NS);
-    if (r)
-        etcdserverpb__range_response__free_unpacked(r, NULL);
 }
 
 struct grpc_request *lock_request_queue(struct lock *l, grpc_done_fn done)

@@ -8,6 +8,7 @@
 #include "common/cleanup.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "fskeys/call.h"
 #include "fskeys/renewal.h"
 
 struct session_request {
@@ -42,8 +43,8 @@ void session_lose(struct locks *all)
 static void on_renewed(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct locks *all = arg;
-    Etcdserverpb__LeaseKeepAliveResponse *r =
-        st == ST_OK ? etcdserverpb__lease_keep_alive_response__unpack(NULL, message.len, message.data) : NULL;
+    CLEANUP(response_cleanup)
+    Etcdserverpb__LeaseKeepAliveResponse *r = call_decode(st, message, &etcdserverpb__lease_keep_alive_response__descriptor);
 
     (void)text;
     all->renewals--;
@@ -51,8 +52,6 @@ static void on_renewed(void *arg, enum status st, struct slice message, struct s
         loop_timer_set(all->fs->loop, &all->renew, renewal_retry_ns(SESSION_TTL_S, all->renew.at_ns, loop_now_ns(all->fs->loop)));
     if (r && !r->ttl && r->id == all->lease)
         session_lose(all);
-    if (r)
-        etcdserverpb__lease_keep_alive_response__free_unpacked(r, NULL);
 }
 
 /* Renews the session. A session without locks is left to expire. */
@@ -82,7 +81,7 @@ static void on_session(struct op *op, enum status st, struct slice response)
     const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, response, &etcdserverpb__lease_grant_response__descriptor);
 
     if (!r) {
-        f->failed(op, st == ST_OK ? EIO : lease_error(st));
+        f->failed(op, lease_response_error(st));
         return;
     }
     if (!all->lease) { /* otherwise a concurrent request won, and this lease expires unused */

@@ -10,6 +10,7 @@
 #include "fsd/locks/lock.h"
 
 #include "common/cleanup.h"
+#include "fskeys/call.h"
 
 static bool needs_check(const struct lock *l)
 {
@@ -116,15 +117,13 @@ static void compare(struct lock *l, const Etcdserverpb__RangeResponse *r)
 static void on_queue(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct lock *l = arg;
-    Etcdserverpb__RangeResponse *r = st == ST_OK ? etcdserverpb__range_response__unpack(NULL, message.len, message.data) : NULL;
+    CLEANUP(response_cleanup) Etcdserverpb__RangeResponse *r = call_decode(st, message, &etcdserverpb__range_response__descriptor);
     bool is_outdated = l->mod_rev != l->checked_mod_rev && l->mod_rev != MOD_REV_UNKNOWN; /* by a write that was already in flight */
 
     (void)text;
     l->check = NULL;
     if (r && r->header && needs_check(l) && !is_outdated)
         compare(l, r);
-    if (r)
-        etcdserverpb__range_response__free_unpacked(r, NULL);
     finish(l, st);
 }
 

@@ -13,6 +13,7 @@
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_file.h"
 #include "fsd/offline/offline_tree.h"
+#include "fskeys/call.h"
 #include "proto/attributes.h"
 #include "proto/directory_ranges.h"
 
@@ -343,18 +344,11 @@ static void apply_page(struct offline_cache *c, const Etcdserverpb__RangeRespons
         finish_download(c);
 }
 
-static void cancel_call(struct offline_cache *c)
-{
-    if (c->call)
-        grpc_cancel(c->call);
-    c->call = NULL;
-}
-
 static void start_download(void *arg)
 {
     struct offline_cache *c = arg;
 
-    cancel_call(c);
+    call_cancel(&c->call);
     offline_tree_fini(&c->download);
     buf_clear(&c->unapplied); /* the download includes these changes */
     c->is_downloading = true;
@@ -381,7 +375,7 @@ static void retry_page(struct offline_cache *c, enum status st)
 static void on_page(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct offline_cache *c = arg;
-    Etcdserverpb__RangeResponse *r = st == ST_OK ? etcdserverpb__range_response__unpack(NULL, message.len, message.data) : NULL;
+    CLEANUP(response_cleanup) Etcdserverpb__RangeResponse *r = call_decode(st, message, &etcdserverpb__range_response__descriptor);
 
     (void)text;
     c->call = NULL;
@@ -389,8 +383,6 @@ static void on_page(void *arg, enum status st, struct slice message, struct slic
         apply_page(c, r);
     else if (st != ST_CANCELED)
         retry_page(c, st);
-    if (r)
-        etcdserverpb__range_response__free_unpacked(r, NULL);
 }
 
 /* Requests the next page. All pages have the revision of the first, which is not older than the start of the watch. */
@@ -427,7 +419,7 @@ static void discard(struct fs *fs)
 
     if (!c)
         return;
-    cancel_call(c);
+    call_cancel(&c->call);
     loop_timer_cancel(fs->loop, &c->retry);
     loop_task_cancel(fs->loop, &c->write);
     offline_tree_fini(&c->tree);
@@ -579,7 +571,7 @@ void offline_cache_stop(struct fs *fs)
 
     if (!c)
         return;
-    cancel_call(c);
+    call_cancel(&c->call);
     if (can_commit(c) && c->file_rev <= c->tree.watch_rev)
         commit(c);
     loop_timer_cancel(fs->loop, &c->retry);

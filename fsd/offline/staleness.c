@@ -9,6 +9,7 @@
 #include "fsd/client/store.h"
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_cache.h"
+#include "fskeys/call.h"
 #include "fskeys/failover.h"
 
 static void log_exceeded(struct fs *fs, const char *cause)
@@ -74,9 +75,7 @@ void staleness_start(struct fs *fs)
 void staleness_stop(struct fs *fs)
 {
     loop_timer_cancel(fs->loop, &fs->staleness->timer);
-    if (fs->staleness->poll)
-        grpc_cancel(fs->staleness->poll);
-    fs->staleness->poll = NULL;
+    call_cancel(&fs->staleness->poll);
 }
 
 static void extend_bound(struct fs *fs, int64_t until_ns)
@@ -116,12 +115,10 @@ static void on_poll_response(void *arg, enum status st, struct slice message, st
 {
     struct fs *fs = arg;
     struct staleness *s = fs->staleness;
-    Etcdserverpb__RangeResponse *r = NULL;
+    CLEANUP(response_cleanup) Etcdserverpb__RangeResponse *r = call_decode(st, message, &etcdserverpb__range_response__descriptor);
 
     (void)text;
     s->poll = NULL;
-    if (st == ST_OK)
-        r = etcdserverpb__range_response__unpack(NULL, message.len, message.data);
     if (r && r->header && r->header->revision < s->seen_rev) {
         history_discard(fs);
     } else if ((r && r->header) || st == ST_PERMISSION_DENIED) {
@@ -131,8 +128,6 @@ static void on_poll_response(void *arg, enum status st, struct slice message, st
         (void)watch_has_heard(fs, s->known.rev); /* requests progress if the watch is behind */
         update_fresh_time(fs);
     }
-    if (r)
-        etcdserverpb__range_response__free_unpacked(r, NULL);
 }
 
 static void poll_revision(struct fs *fs)

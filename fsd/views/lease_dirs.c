@@ -126,7 +126,7 @@ static void on_ids(struct op *op, enum status st, struct slice response)
     if (st == ST_PERMISSION_DENIED)
         r = &none;
     if (!r) {
-        op_fail(op, st == ST_OK ? EIO : lease_error(st));
+        op_fail(op, lease_response_error(st));
         return;
     }
     while (reader_left(&named)) {

@@ -17,6 +17,7 @@
 #include "common/text_file.h"
 #include "fsd/tree/closing.h"
 #include "fsd/tree/setattr.h"
+#include "fskeys/call.h"
 #include "fskeys/renewal.h"
 
 #define HOLD_TTL_S RENEWAL_TTL_UNKNOWN /* any node may shorten the TTL of a held lease without notice */
@@ -143,7 +144,7 @@ static void note_end(struct lease_file *f)
 static void on_successor(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct lease_file *f = arg;
-    Etcdserverpb__RangeResponse *r = st == ST_OK ? etcdserverpb__range_response__unpack(NULL, message.len, message.data) : NULL;
+    CLEANUP(response_cleanup) Etcdserverpb__RangeResponse *r = call_decode(st, message, &etcdserverpb__range_response__descriptor);
 
     (void)text;
     f->call = NULL;
@@ -153,8 +154,6 @@ static void on_successor(void *arg, enum status st, struct slice message, struct
         f->id = r->kvs[0]->lease;
         on_renewal(f);
     }
-    if (r)
-        etcdserverpb__range_response__free_unpacked(r, NULL);
 }
 
 /*
@@ -186,8 +185,8 @@ const struct subscriber lease_holds_subscriber = {.on_restore = on_restore};
 static void on_held(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct lease_file *f = arg;
-    Etcdserverpb__LeaseKeepAliveResponse *r =
-        st == ST_OK ? etcdserverpb__lease_keep_alive_response__unpack(NULL, message.len, message.data) : NULL;
+    CLEANUP(response_cleanup)
+    Etcdserverpb__LeaseKeepAliveResponse *r = call_decode(st, message, &etcdserverpb__lease_keep_alive_response__descriptor);
 
     (void)text;
     f->call = NULL;
@@ -195,8 +194,6 @@ static void on_held(void *arg, enum status st, struct slice message, struct slic
         find_successor(f);
     else if (r && !r->ttl)
         note_end(f);
-    if (r)
-        etcdserverpb__lease_keep_alive_response__free_unpacked(r, NULL);
 }
 
 static void on_renewal(void *arg)
@@ -518,7 +515,7 @@ static void on_new_lease(struct op *op, enum status st, struct slice response)
     struct reader keys = reader_of(buf_slice(&w->step.keys));
 
     if (!r) {
-        op_fail(op, st == ST_OK ? EIO : lease_error(st));
+        op_fail(op, lease_response_error(st));
         return;
     }
     w->old_id = w->step.id;

@@ -117,7 +117,7 @@ static void on_ttl(struct op *op, enum status st, struct slice response)
         return;
     }
     if (!r || r->ttl < 0) {
-        op_fail(op, st == ST_OK ? r ? ENOENT : EIO : lease_error(st));
+        op_fail(op, r ? ENOENT : lease_response_error(st));
         return;
     }
     s->ttl_s = r->grantedttl;
@@ -440,7 +440,7 @@ static void on_granted(struct op *op, enum status st, struct slice response)
     CLEANUP(buf_fini) struct buf owner = {0};
 
     if (!r) {
-        op_fail(op, st == ST_OK ? EIO : st == ST_LEASE_EXISTS ? EEXIST : lease_error(st));
+        op_fail(op, st == ST_LEASE_EXISTS ? EEXIST : lease_response_error(st));
         return;
     }
     lease_op_of(op)->id = r->id;
@@ -488,7 +488,7 @@ static void on_revoked(struct op *op, enum status st, struct slice response)
     const Etcdserverpb__LeaseRevokeResponse *r = op_decode(op, st, response, &etcdserverpb__lease_revoke_response__descriptor);
 
     if (!r || !r->header) {
-        op_fail(op, st == ST_OK ? EIO : lease_error(st));
+        op_fail(op, lease_response_error(st));
         return;
     }
     op_set_ino(op, dir_of(op->fs, slice_of_text(lease_op_of(op)->name), NULL));

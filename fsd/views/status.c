@@ -20,6 +20,7 @@
 #include "fsd/views/status_health.h"
 #include "fsd/views/status_metrics.h"
 #include "fsd/views/status_warnings.h"
+#include "fskeys/call.h"
 #include "proto/wire.h"
 
 #define POLL_TIMEOUT_NS (2 * NS_PER_S) /* for age, metrics.prom and pending, which scripts poll */
@@ -303,14 +304,14 @@ static void on_response(struct op *op, enum status st, struct slice response)
     bool can_continue = st == ST_OK;
 
     if (request == STATUS) {
-        t->status = can_continue ? etcdserverpb__status_response__unpack(NULL, response.len, response.data) : NULL;
+        t->status = call_decode(st, response, &etcdserverpb__status_response__descriptor);
         can_continue = t->status;
         if (!can_continue)
             t->cluster = st == ST_OK ? ST_BAD_MESSAGE : st;
         if (st == ST_PERMISSION_DENIED && t->file->reports_failures) /* some versions of etcd give their status only to root */
             can_continue = true;
     } else if (request == MEMBERS) {
-        t->members = can_continue ? etcdserverpb__member_list_response__unpack(NULL, response.len, response.data) : NULL;
+        t->members = call_decode(st, response, &etcdserverpb__member_list_response__descriptor);
         can_continue = t->members;
     } else if (request == CLUSTER) {
         enum status decoded = st;
@@ -320,7 +321,7 @@ static void on_response(struct op *op, enum status st, struct slice response)
         if (t->file->needs & NEED_USER) /* the user is looked up only to explain a denial */
             can_continue = st == ST_PERMISSION_DENIED && identity_has_name(op->fs);
     } else if (request == REPORT) {
-        t->report = can_continue ? raftfs__cluster_report__unpack(NULL, response.len, response.data) : NULL;
+        t->report = call_decode(st, response, &raftfs__cluster_report__descriptor);
         t->cluster = can_continue && !t->report ? ST_BAD_MESSAGE : st;
     } else {
         t->user = st;

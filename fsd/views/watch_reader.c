@@ -22,6 +22,7 @@
 #include "fsd/offline/offline_cache.h"
 #include "fsd/views/watch_buffer.h"
 #include "fsd/views/watch_filter.h"
+#include "fskeys/call.h"
 #include "proto/attributes.h"
 
 #define POLL_NS NS_PER_MS /* while kernel invalidations are in progress */
@@ -125,7 +126,6 @@ static bool is_ready(struct watch_reader *f)
 }
 
 static void maybe_catch_up(struct watch_reader *f);
-static void stop_history(struct watch_reader *f);
 
 static void run_filter(struct watch_reader *f)
 {
@@ -133,7 +133,7 @@ static void run_filter(struct watch_reader *f)
     int error = f->filter ? watch_filter_run(f->filter) : 0;
 
     if (error && !f->error) {
-        stop_history(f);
+        call_cancel(&f->history);
         f->error = error;
     }
     if (buf_len(&f->buffer.lines) < before)
@@ -325,16 +325,9 @@ static void on_events(struct fs *fs, const struct watch_batch *b)
     release_lines(fs);
 }
 
-static void stop_history(struct watch_reader *f)
-{
-    if (f->history)
-        grpc_cancel(f->history);
-    f->history = NULL;
-}
-
 static void fail(struct watch_reader *f, int error)
 {
-    stop_history(f);
+    call_cancel(&f->history);
     f->error = error;
     wake(f);
 }
@@ -406,7 +399,7 @@ static void on_history(void *arg, struct slice message)
         fail(f, EACCES);
     } else if (f->history) {
         if (!r || r->canceled || !add_history(f, r)) {
-            stop_history(f);
+            call_cancel(&f->history);
             retry_soon(f->fs);
         }
         release_lines(f->fs);
@@ -466,7 +459,7 @@ static void on_retry(void *arg)
 /* The store user may read the whole mount now, so the mount's watch takes over from the reader's own. */
 static void rejoin(struct watch_reader *f)
 {
-    stop_history(f);
+    call_cancel(&f->history);
     f->buffer.missed_rev = 0;
     watch_buffer_mark_missed(&f->buffer, fs_watch_rev(f->fs));
 }
@@ -563,7 +556,7 @@ static void watch_reader_free(struct fh *fh)
 
     while ((p = TAILQ_FIRST(&f->waiting)))
         fuse_reply_err(unpark(p), EBADF);
-    stop_history(f);
+    call_cancel(&f->history);
     watch_filter_free(f->filter);
     fuse_pollhandle_destroy(f->poller);
     leave_topic(f);
