@@ -187,7 +187,9 @@ int attributes_change(const struct attributes *old, const struct attributes_chan
     if (c->set & ATTRIBUTE_EXTENDED)
         error = change_extended(d.m, c, arena);
     draft_end(&d, ret_message);
-    return error ? error : buf_len(ret_message) > ATTRIBUTES_BYTES_MAX ? ENOSPC : 0;
+    if (error)
+        return error;
+    return buf_len(ret_message) > ATTRIBUTES_BYTES_MAX ? ENOSPC : 0;
 }
 
 bool attributes_move(const struct attributes *old, const struct attributes_file *from, const struct attributes_file *to,

@@ -157,7 +157,7 @@ static void take_stamp(struct fs *fs, const Mvccpb__KeyValue *stamp, struct slic
 {
     int64_t ns = attr_commit_ns(fs, stamp);
 
-    for (const struct view *view = NULL; (view = view_next(view));) {
+    for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
         struct ino *dir = ino_find(&fs->table, view, INO_DIR, prefix);
         if (dir && !fs_is_top(fs, dir) && dir_identity_excludes_stamp(&dir->identity, stamp)) {
             state_directory_replaced(fs, dir);
@@ -175,7 +175,7 @@ static void adopt_stamp(struct fs *fs, const Mvccpb__KeyValue *stamp, struct sli
 {
     struct dir_keys now = dir_keys_of(stamp->mod_revision, 0, stamp);
 
-    for (const struct view *view = NULL; (view = view_next(view));) {
+    for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
         struct ino *dir = ino_find(&fs->table, view, INO_DIR, prefix);
         if (dir && dir->identity.seen.rev && dir_identity_is_weak(&dir->identity))
             dir_identity_update(&dir->identity, &now);
@@ -301,7 +301,7 @@ void attr_written(struct fs *fs, enum ino_kind kind, struct slice key, struct sl
     written.mod_revision = rev;
     written.mod_time = kv ? kv->mod_time : 0;
     written.value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)message.data, .len = message.len};
-    for (const struct view *view = NULL; (view = view_next(view));) {
+    for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
         struct ino *i = ino_find(&fs->table, view, kind, key);
         if (!i)
             continue;
@@ -408,7 +408,7 @@ void attr_stamp(struct fs *fs, struct buf *request, struct slice prefix)
 {
     bool is_made = false;
 
-    for (const struct view *view = NULL; (view = view_next(view));) {
+    for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
         const struct ino *dir = ino_find(&fs->table, view, INO_DIR, prefix);
         is_made |= dir && dir->identity.seen.is_made;
     }

@@ -53,7 +53,7 @@ struct file *open_file_create(struct fs *fs, struct slice key, int64_t rev)
 
 void open_file_leave(struct fs *fs, struct file *f)
 {
-    for (const struct view *view = NULL; (view = view_next(view));) {
+    for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
         struct ino *i = ino_find(&fs->table, view, INO_FILE, file_key(f));
         if (!i || i->file != f)
             continue;
@@ -79,7 +79,7 @@ void open_file_lose(struct fs *fs, struct file *f)
         return;
     file_ref(f);
     file_end(&fs->table.files, f, FILE_LOST);
-    for (const struct view *view = NULL; (view = view_next(view));) {
+    for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
         struct ino *i = ino_find(&fs->table, view, INO_FILE, file_key(f));
         if (!i || i->file != f)
             continue;
@@ -118,7 +118,7 @@ void open_file_remove(struct fs *fs, struct file *f, struct slice key)
     if (f)
         file_mark_removed(t, f);
     /* The descriptors of an inode can still change it in memory. */
-    for (const struct view *view = NULL; (view = view_next(view));) {
+    for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
         struct ino *i = ino_find(&fs->table, view, INO_FILE, key);
         if (!i || i->file || !ino_is_open(i))
             continue;

@@ -93,6 +93,9 @@ void readahead_apply(struct op *op, struct slice key, const Etcdserverpb__TxnRes
         readahead_hold(fs, listed_take(fs, VIEW_PLAIN, kv, slice_of(kv->key.data, kv->key.len), true, op->rev));
         bytes += kv->value.len;
     }
-    if (bytes > READAHEAD_RESPONSE_BYTES && (l = listing_of(fs, key, &dir)))
+    if (bytes <= READAHEAD_RESPONSE_BYTES)
+        return;
+    l = listing_of(fs, key, &dir);
+    if (l)
         l->readahead_count /= 4;
 }

@@ -89,7 +89,9 @@ static void append_path(const struct fs *fs, const struct failed_call *call, str
         if (call->ino && call->ino->kind == INO_DIR && !call->name.len)
             path.end -= strlen("%empty"); /* the directory, not the file for its marker key */
     }
-    escape_name(buf_len(&path) ? buf_slice(&path) : slice_of_text(call->ino ? "." : "-"), out);
+    if (!buf_len(&path))
+        buf_append_text(&path, call->ino ? "." : "-");
+    escape_name(buf_slice(&path), out);
 }
 
 static void explain_denial(const struct fs *fs, const struct failed_call *call, struct advice *a)

@@ -99,8 +99,9 @@ static void on_authenticated(void *arg, enum status st, struct slice message, st
         i->candidate++;
         loop_timer_set(fs->loop, &i->timer, loop_now_ns(fs->loop));
     } else {
+        struct slice cause = text.len ? text : slice_of_text(status_text(st));
         error_set(&i->error, st == ST_OK ? ST_BAD_MESSAGE : st, "-o user=%s,credentials=%s: %.*s", i->conf.user, i->conf.credentials,
-                  text.len ? (int)text.len : (int)strlen(status_text(st)), text.len ? (const char *)text.data : status_text(st));
+                  (int)cause.len, (const char *)cause.data);
         if (!store_may_recover(st) && !(i->is_mounted && status_errno(st) == EAGAIN)) { /* EAGAIN: the store is busy */
             fail(i, i->error.text);
             return;

@@ -26,7 +26,7 @@ static void note_caller(struct kernel_queue *q, int32_t pid, int64_t now_ns)
 void kernel_queue_note_timeout(struct op *op)
 {
     struct kernel_queue *q = &op->fs->ops->kernel_queue;
-    struct ino *locked = op->parent ? op->parent : op->reason.is_write ? op->ino : NULL;
+    struct ino *locked = !op->parent && op->reason.is_write ? op->ino : op->parent;
     int64_t now = loop_now_ns(op->fs->loop);
     int32_t pid = op_pid(op), process;
 

@@ -11,7 +11,8 @@ void key_permissions_add(struct key_permissions *r, unsigned rights, struct slic
     bool is_open = range_end.len == 1 && !range_end.data[0];
     struct key_permission n = {.rights = rights, .from_len = key.len};
 
-    n.to_len = is_open ? 0 : range_end.len ? range_end.len : key.len + 1;
+    if (!is_open)
+        n.to_len = range_end.len ? range_end.len : key.len + 1;
     n.bytes = mem_zero(n.from_len + n.to_len + 1);
     if (key.len)
         memcpy(n.bytes, key.data, key.len);

@@ -127,7 +127,7 @@ static bool is_needed(struct fs *fs, const Mvccpb__Event *e)
 {
     if (!e->kv || !kv_lacks_value(e->kv))
         return false;
-    for (const struct view *view = NULL; (view = view_next(view));) {
+    for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
         const struct ino *i = ino_find(&fs->table, view, INO_FILE, key_of(e->kv));
         if (!i || i->mod_rev >= e->kv->mod_revision || (i->create_rev && i->create_rev != e->kv->create_revision))
             continue;

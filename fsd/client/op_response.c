@@ -30,55 +30,52 @@ static void note_values(struct fs *fs, const Etcdserverpb__RangeResponse *r)
     }
 }
 
+/* Logs why a response cannot be used, and returns NULL. */
+static void *reject(struct op *op, enum status why, const char *text, enum status *ret_status)
+{
+    *ret_status = why;
+    op_log_failure(op, why, slice_of_text(text));
+    return NULL;
+}
+
 Etcdserverpb__RangeResponse *op_range_response(struct op *op, enum status *st, struct slice answer)
 {
-    Etcdserverpb__RangeResponse *r = NULL;
+    Etcdserverpb__RangeResponse *r;
 
-    if (*st == ST_OK)
-        r = etcdserverpb__range_response__unpack(&op->fs->arena.allocator, answer.len, answer.data);
-    if (*st == ST_OK && !r) {
-        *st = ST_BAD_MESSAGE;
-        op_log_failure(op, *st, slice_of_text("malformed Range response"));
-    }
-    if (r)
-        note_values(op->fs, r);
+    if (*st != ST_OK)
+        return NULL;
+    r = etcdserverpb__range_response__unpack(&op->fs->arena.allocator, answer.len, answer.data);
+    if (!r)
+        return reject(op, ST_BAD_MESSAGE, "malformed Range response", st);
+    note_values(op->fs, r);
     return r;
 }
 
 Etcdserverpb__TxnResponse *op_txn_response(struct op *op, enum status *st, struct slice answer)
 {
-    Etcdserverpb__TxnResponse *r = NULL;
+    Etcdserverpb__TxnResponse *r;
 
-    if (*st == ST_OK)
-        r = etcdserverpb__txn_response__unpack(&op->fs->arena.allocator, answer.len, answer.data);
-    if (*st == ST_OK && !r) {
-        *st = ST_BAD_MESSAGE;
-        op_log_failure(op, *st, slice_of_text("malformed Txn response"));
-    }
-    for (size_t i = 0; r && i < r->n_responses; i++)
+    if (*st != ST_OK)
+        return NULL;
+    r = etcdserverpb__txn_response__unpack(&op->fs->arena.allocator, answer.len, answer.data);
+    if (!r)
+        return reject(op, ST_BAD_MESSAGE, "malformed Txn response", st);
+    for (size_t i = 0; i < r->n_responses; i++)
         if (r->responses[i]->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE)
             note_values(op->fs, r->responses[i]->response_range);
-    if (r)
-        op_note_write_result(op, r->succeeded && r->header ? r->header->revision : 0);
-    if (r && !r->succeeded && op->call.fences && fence_check_failed(r, op->call.fences)) {
-        *st = ST_LEASE_NOT_FOUND;
-        op_log_failure(op, *st, slice_of_text("the caller's lock was lost"));
-        return NULL;
-    }
-    if (r && !r->succeeded && op->call.resent) {
-        /* It may have failed on its own first copy, or on another client's write. */
-        *st = ST_TIMEOUT_CONNECTION;
-        op_log_failure(op, *st, slice_of_text("the request was resent, and its first copy may have been committed"));
-        r = NULL;
-    }
-    if (r && op->call.guard.count)
+    op_note_write_result(op, r->succeeded && r->header ? r->header->revision : 0);
+    if (!r->succeeded && op->call.fences && fence_check_failed(r, op->call.fences))
+        return reject(op, ST_LEASE_NOT_FOUND, "the caller's lock was lost", st);
+    if (!r->succeeded && op->call.resent) /* it may have failed on its own first copy, or on another client's write */
+        return reject(op, ST_TIMEOUT_CONNECTION, "the request was resent, and its first copy may have been committed", st);
+    if (op->call.guard.count)
         *st = dir_guard_check(op, r);
     return *st == ST_OK ? r : NULL;
 }
 
 bool op_is_behind(struct op *op, const struct view *view, const Etcdserverpb__ResponseHeader *h)
 {
-    op->rev = view->rev ? view->rev : h ? h->revision : 0;
+    op->rev = !view->rev && h ? h->revision : view->rev;
     if (history_check_cluster(op->fs, h))
         return true;
     if (view->rev)

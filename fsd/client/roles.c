@@ -118,6 +118,15 @@ static void fetch_next_role(struct rights *r)
         install(r, false);
 }
 
+static unsigned rights_of(const Authpb__Permission *p)
+{
+    if (p->permtype == AUTHPB__PERMISSION__TYPE__READ)
+        return KEY_PERMISSION_READ;
+    if (p->permtype == AUTHPB__PERMISSION__TYPE__WRITE)
+        return KEY_PERMISSION_WRITE;
+    return KEY_PERMISSION_READ | KEY_PERMISSION_WRITE;
+}
+
 static void on_role(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct rights *r = arg;
@@ -128,10 +137,7 @@ static void on_role(void *arg, enum status st, struct slice message, struct slic
     r->call = NULL;
     for (size_t n = 0; role && n < role->n_perm; n++) {
         const Authpb__Permission *p = role->perm[n];
-        unsigned rights = p->permtype == AUTHPB__PERMISSION__TYPE__READ    ? KEY_PERMISSION_READ
-                          : p->permtype == AUTHPB__PERMISSION__TYPE__WRITE ? KEY_PERMISSION_WRITE
-                                                                           : KEY_PERMISSION_READ | KEY_PERMISSION_WRITE;
-        key_permissions_add(&r->fetched, rights, slice_of(p->key.data, p->key.len), slice_of(p->range_end.data, p->range_end.len));
+        key_permissions_add(&r->fetched, rights_of(p), slice_of(p->key.data, p->key.len), slice_of(p->range_end.data, p->range_end.len));
     }
     if (st == ST_OK || st == ST_ROLE_NOT_FOUND) { /* the role may have been deleted meanwhile */
         free(r->roles[--r->role_count]);

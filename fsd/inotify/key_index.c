@@ -150,8 +150,11 @@ static struct entry *find_directory(const struct key_index *x, struct slice path
     struct entry *dir = NULL;
     CLEANUP(buf_fini) struct buf name = {0};
 
-    while (take_directory(dir, &path, &name) && (dir = find(x->directories, buf_slice(&name))))
-        continue;
+    while (take_directory(dir, &path, &name)) {
+        dir = find(x->directories, buf_slice(&name));
+        if (!dir)
+            return NULL;
+    }
     return dir;
 }
 

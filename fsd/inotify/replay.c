@@ -96,11 +96,11 @@ static void check_implicit_dir(struct replay_queue *all);
 static void run_queue(void *arg)
 {
     struct replay_queue *all = arg;
-    struct replay *r;
 
     if (fuse_session_exited(all->fs->session)) /* the next mount may have the same path and device number */
         return;
-    while (!all->current && (r = TAILQ_FIRST(&all->waiting))) {
+    while (!all->current && !TAILQ_EMPTY(&all->waiting)) {
+        struct replay *r = TAILQ_FIRST(&all->waiting);
         if (!is_ready(all, r)) {
             loop_timer_set(all->fs->loop, &all->timer, loop_now_ns(all->fs->loop) + POLL_NS);
             return;
@@ -267,14 +267,14 @@ static bool enqueue(struct replay_queue *all, const struct file_action *a)
 {
     bool is_queued = false;
 
-    for (const struct view *view = NULL; (view = view_next(view));)
+    for (const struct view *view = view_next(NULL); view; view = view_next(view))
         is_queued = enqueue_in(all, view, a) || is_queued;
     return is_queued;
 }
 
 static void enqueue_implicit(struct replay_queue *all, enum file_action_kind kind, struct slice dir)
 {
-    for (const struct view *view = NULL; (view = view_next(view));) {
+    for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
         struct replay *r = enqueue_in(all, view, &(struct file_action){.kind = kind, .is_dir = true, .key = dir});
         if (!r)
             continue;
@@ -461,7 +461,7 @@ static void replay_on_attribute_events(struct fs *fs, Mvccpb__Event **events, si
             continue;
         a.key = buf_slice(&owner);
         a.is_dir = slice_ends_with_slash(a.key);
-        for (const struct view *view = NULL; (view = view_next(view));) {
+        for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
             struct replay *r = enqueue_in(all, view, &a);
             if (!r)
                 continue;

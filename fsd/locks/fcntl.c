@@ -15,15 +15,18 @@
 #include "fsd/client/process.h"
 #include "fsd/offline/offline_cache.h"
 
+static enum range_kind kind_of(const struct flock *f)
+{
+    if (f->l_type == F_WRLCK)
+        return RANGE_EXCLUSIVE;
+    return f->l_type == F_RDLCK ? RANGE_SHARED : RANGE_FREE;
+}
+
 static struct range range_of(const struct flock *f)
 {
     uint64_t from = (uint64_t)f->l_start;
 
-    return (struct range){.from = from,
-                          .to = f->l_len ? from + (uint64_t)f->l_len - 1 : LAST_BYTE,
-                          .kind = f->l_type == F_WRLCK   ? RANGE_EXCLUSIVE
-                                  : f->l_type == F_RDLCK ? RANGE_SHARED
-                                                         : RANGE_FREE};
+    return (struct range){.from = from, .to = f->l_len ? from + (uint64_t)f->l_len - 1 : LAST_BYTE, .kind = kind_of(f)};
 }
 
 /* ---- unlocking ---- */
@@ -35,7 +38,7 @@ static bool unlock(struct fs *fs, fuse_req_t req, const struct fuse_file_info *f
     struct lock *l, *next;
     struct unlocker *u = NULL;
 
-    for (next = lock_next_of(fs->locks, NULL, fh, fi->lock_owner); (l = next);) {
+    for (l = lock_next_of(fs->locks, NULL, fh, fi->lock_owner); l; l = next) {
         next = lock_next_of(fs->locks, l, fh, fi->lock_owner);
         if (!ranges_overlap(&l->ranges, r))
             continue;

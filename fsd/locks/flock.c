@@ -15,10 +15,17 @@ static void on_interrupt(void *arg)
         lock_release(fh->lock, EINTR);
 }
 
+static enum range_kind kind_of(int how)
+{
+    if (how & LOCK_UN)
+        return RANGE_FREE;
+    return how & LOCK_EX ? RANGE_EXCLUSIVE : RANGE_SHARED;
+}
+
 static void request_lock(struct fh *fh, fuse_req_t req, int how)
 {
     struct locks *all = fs_of(req)->locks;
-    struct range whole = ALL_BYTES(how & LOCK_EX ? RANGE_EXCLUSIVE : RANGE_SHARED);
+    struct range whole = ALL_BYTES(kind_of(how));
     struct lock *l;
     int32_t opener;
 
@@ -45,7 +52,7 @@ void fs_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int how
 
     (void)ino;
     if (!view_is_writable(fh->ino->view)) {
-        fuse_reply_err(req, lock_outside_tree(fh->ino->view, how & LOCK_UN ? RANGE_FREE : how & LOCK_EX ? RANGE_EXCLUSIVE : RANGE_SHARED));
+        fuse_reply_err(req, lock_outside_tree(fh->ino->view, kind_of(how)));
         return;
     }
     /* Converting a lock is not atomic: see flock(2). */

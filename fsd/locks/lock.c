@@ -90,7 +90,10 @@ void lock_reply(struct lock *l, int error)
         fuse_req_t req = unpark(p);
         struct failed_call call = {.uid = fuse_req_ctx(req)->uid, .operation = "lock", .error = error};
         call.ino = l->fence.fh ? l->fence.fh->ino : NULL;
-        call.reason.status = error == EACCES ? ST_PERMISSION_DENIED : error == ENOSPC ? ST_NO_SPACE : ST_OK;
+        if (error == EACCES)
+            call.reason.status = ST_PERMISSION_DENIED;
+        else if (error == ENOSPC)
+            call.reason.status = ST_NO_SPACE;
         call.reason.is_write = error == EACCES;
         if (error != EWOULDBLOCK)
             failures_record(l->all->fs, &call);
@@ -112,9 +115,9 @@ void lock_schedule(struct lock *l, void (*step)(void *lock), int64_t after_ns)
 /* Another thread of the owner may have got a lock while this one waited. The new lock replaces the ranges that overlap. */
 static void trim_own_locks(struct lock *l)
 {
-    struct lock *other = NULL, *next;
+    struct lock *other, *next;
 
-    for (next = lock_next_of(l->all, NULL, l->fence.fh, l->owner); (other = next);) {
+    for (other = lock_next_of(l->all, NULL, l->fence.fh, l->owner); other; other = next) {
         next = lock_next_of(l->all, other, l->fence.fh, l->owner);
         for (size_t i = 0; other != l && i < l->ranges.count; i++)
             lock_release_range(other, &l->ranges.list[i]);

@@ -40,7 +40,8 @@ static void on_registered(struct op *op, enum status st, struct slice response)
 {
     struct lock *l = lock_of(op);
     const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
-    const Mvccpb__KeyValue *kv = r ? txn_kv(r, r->succeeded ? 1 : 0) : NULL;
+    size_t own_index = r && r->succeeded ? 1 : 0; /* after the put */
+    const Mvccpb__KeyValue *kv = r ? txn_kv(r, own_index) : NULL;
 
     if (st == ST_LEASE_NOT_FOUND && l->lease == l->all->lease)
         session_lose(l->all);

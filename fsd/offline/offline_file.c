@@ -125,8 +125,9 @@ static void *thread_main(void *arg)
     while (!is_done) {
         struct job *j;
         pthread_mutex_lock(&f->lock);
-        while (!(j = STAILQ_FIRST(&f->jobs)))
+        while (STAILQ_EMPTY(&f->jobs))
             pthread_cond_wait(&f->has_jobs, &f->lock);
+        j = STAILQ_FIRST(&f->jobs);
         STAILQ_REMOVE_HEAD(&f->jobs, link);
         pthread_mutex_unlock(&f->lock);
         is_done = j->kind == JOB_END;

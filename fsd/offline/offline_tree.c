@@ -474,7 +474,8 @@ static size_t range_end_index(const struct offline_tree *t, const Etcdserverpb__
 static void fill_range_response(struct offline_tree *t, const Etcdserverpb__RangeRequest *r, Etcdserverpb__RangeResponse *ret_response)
 {
     size_t from = lower_bound(t, slice_of(r->key.data, r->key.len)), end = range_end_index(t, r, from), count = end > from ? end - from : 0;
-    size_t returned = r->count_only ? 0 : r->limit > 0 && (uint64_t)r->limit < count ? (size_t)r->limit : count;
+    size_t limited = r->limit > 0 && (uint64_t)r->limit < count ? (size_t)r->limit : count;
+    size_t returned = r->count_only ? 0 : limited;
     Mvccpb__KeyValue *kvs = mem_alloc((returned + 1) * sizeof *kvs);
 
     ret_response->kvs = mem_alloc((returned + 1) * sizeof *ret_response->kvs);

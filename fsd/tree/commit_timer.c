@@ -41,7 +41,7 @@ static void on_timer(void *arg)
     struct fs *fs = arg;
     int64_t now = loop_now_ns(fs->loop), earliest = 0;
 
-    for (struct file *f = NULL; (f = next_file(fs, f));) {
+    for (struct file *f = next_file(fs, NULL); f; f = next_file(fs, f)) {
         const struct fh *fh = first_due(fs, f, AT_PAUSE);
         int64_t at = f->held_since_ns + HOLD_NS;
         if (!fh)
@@ -70,12 +70,12 @@ void commit_timer_start(struct fs *fs)
 
 void commit_timer_flush(struct fs *fs)
 {
-    const struct fh *fh;
-
     loop_timer_cancel(fs->loop, &fs->tree->hold);
-    for (struct file *f = NULL; (f = next_file(fs, f));)
-        if ((fh = first_due(fs, f, AT_RELEASE)))
+    for (struct file *f = next_file(fs, NULL); f; f = next_file(fs, f)) {
+        const struct fh *fh = first_due(fs, f, AT_RELEASE);
+        if (fh)
             commit(fs, f, fh->ino, AT_RELEASE);
+    }
     while (!TAILQ_EMPTY(&fs->ops->all))
         loop_run_once(fs->loop, -1);
     loop_timer_cancel(fs->loop, &fs->tree->hold);

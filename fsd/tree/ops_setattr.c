@@ -198,7 +198,7 @@ static void write_attributes(struct op *op)
 /* Records the marker's create revision, to which the attributes are bound. Listings do not provide it. */
 static void note_marker(struct fs *fs, struct slice prefix, int64_t create_rev)
 {
-    for (const struct view *view = NULL; (view = view_next(view));) {
+    for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
         struct ino *dir = ino_find(&fs->table, view, INO_DIR, prefix);
         if (!dir)
             continue;

@@ -38,7 +38,7 @@ static enum metadata find_metadata(const char *name)
 /* Returns false if the inode has no such value. A directory has only META_KEY. */
 static bool format_metadata(const struct ino *i, enum metadata m, struct buf *out)
 {
-    int64_t number = m == META_CREATE_REV ? i->create_rev : m == META_MOD_REV ? i->mod_rev : i->version;
+    int64_t number = i->version;
 
     if (m == META_KEY) {
         buf_append_slice(out, ino_key(i));
@@ -48,6 +48,10 @@ static bool format_metadata(const struct ino *i, enum metadata m, struct buf *ou
         buf_printf(out, "%llx", (unsigned long long)i->lease); /* hexadecimal, as in etcdctl */
         return i->kind == INO_FILE && i->lease != 0;
     }
+    if (m == META_CREATE_REV)
+        number = i->create_rev;
+    else if (m == META_MOD_REV)
+        number = i->mod_rev;
     buf_printf(out, "%lld", (long long)number);
     return i->kind == INO_FILE && number > 0;
 }

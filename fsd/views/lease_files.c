@@ -500,7 +500,10 @@ static void on_keys_moved(struct op *op, enum status st, struct slice response)
 
     if (!r) {
         lease_revoke_in_background(op->fs, w->step.id);
-        op_fail(op, st == ST_TOO_MANY_OPS ? EFBIG : st == ST_KEY_NOT_FOUND ? EAGAIN : lease_error(st));
+        if (st == ST_TOO_MANY_OPS)
+            op_fail(op, EFBIG);
+        else
+            op_fail(op, st == ST_KEY_NOT_FOUND ? EAGAIN : lease_error(st));
         return;
     }
     move_holders(op, lease_path_of(op->parent).name);

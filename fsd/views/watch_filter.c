@@ -156,9 +156,11 @@ static void start_query(struct watch_filter *w)
 static void run_waiting(void *arg)
 {
     struct watch_filters *all = arg;
-    struct watch_filter *w;
 
-    while (all->queries < WATCH_FILTER_QUERIES_MAX && (w = TAILQ_FIRST(&all->waiting)) && !fuse_session_exited(w->fs->session)) {
+    while (all->queries < WATCH_FILTER_QUERIES_MAX && !TAILQ_EMPTY(&all->waiting)) {
+        struct watch_filter *w = TAILQ_FIRST(&all->waiting);
+        if (fuse_session_exited(w->fs->session))
+            return;
         TAILQ_REMOVE(&all->waiting, w, link);
         w->is_waiting = false;
         w->conf.on_ready(w->conf.arg);

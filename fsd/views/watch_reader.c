@@ -154,10 +154,9 @@ static void reply_read(struct watch_reader *f, fuse_req_t req, size_t size)
 
 static void wake(struct watch_reader *f)
 {
-    struct blocked_call *p;
-
     run_filter(f);
-    while (is_ready(f) && (p = TAILQ_FIRST(&f->waiting))) {
+    while (is_ready(f) && !TAILQ_EMPTY(&f->waiting)) {
+        struct blocked_call *p = TAILQ_FIRST(&f->waiting);
         size_t size = p->size;
         reply_read(f, unpark(p), size);
     }
@@ -206,12 +205,13 @@ static void watch_reader_write(fuse_req_t req, const struct fuse_file_info *fi, 
 static void watch_reader_poll(fuse_req_t req, struct fh *fh, struct fuse_pollhandle *poller)
 {
     struct watch_reader *f = fh->watch_reader;
+    unsigned events = POLLIN | POLLRDNORM | (f->error ? POLLERR : 0);
 
     if (poller) {
         fuse_pollhandle_destroy(f->poller); /* one notification wakes all processes that poll this handle */
         f->poller = poller;
     }
-    fuse_reply_poll(req, is_ready(f) ? POLLIN | POLLRDNORM | (f->error ? POLLERR : 0) : 0);
+    fuse_reply_poll(req, is_ready(f) ? events : 0);
 }
 
 /* ---- events ---- */
@@ -629,8 +629,9 @@ static void watch_reader_open(struct op *op, const struct fuse_file_info *fi)
     } else if (!(w.kind == WATCH_PATH_EVENTS ? permitted_directory(op->fs, w.key) : permitted_key(op->fs, w.key))) {
         op_fail_status(op, ST_PERMISSION_DENIED);
     } else if (w.since != SINCE_NOW || op->fs->store->is_limited) {
+        int64_t first_rev = w.since ? w.since : 1;
         buf_append_slice(&op->end, w.key.len ? w.key : slice_of_text("/"));
-        watch_probe(op, w.since == SINCE_NOW ? 0 : w.since ? w.since : 1, open_at_revision);
+        watch_probe(op, w.since == SINCE_NOW ? 0 : first_rev, open_at_revision);
     } else {
         open_when_caught_up(op);
     }
@@ -655,9 +656,12 @@ void watch_readers_stop(struct fs *fs)
 
 static void watch_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
 {
-    if (read_reuse_was_unchecked(&dir->read_reuse, (int32_t)fuse_req_ctx(req)->pid))
+    if (read_reuse_was_unchecked(&dir->read_reuse, (int32_t)fuse_req_ctx(req)->pid)) {
         fuse_reply_err(req, ESTALE);
-    else if ((dir = watch_tree_dir(fs_of(req), dir)))
+        return;
+    }
+    dir = watch_tree_dir(fs_of(req), dir);
+    if (dir)
         tree_open_listing(req, dir, fi, watch_path_escape_name);
     else
         fuse_reply_err(req, EACCES);
