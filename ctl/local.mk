@@ -144,7 +144,7 @@ libctl_a_SOURCES = \
 	ctl/sync/state/kept_tree.c ctl/sync/state/kept_tree.h \
 	ctl/sync/state/local_edits.c ctl/sync/state/local_edits.h \
 	ctl/sync/state/machine.c ctl/sync/state/machine.h \
-	ctl/sync/state/mirror.c ctl/sync/state/mirror.h \
+	ctl/sync/state/mirror.c ctl/sync/state/mirror.h ctl/sync/state/mirror_internal.h \
 	ctl/sync/state/past_signatures.c ctl/sync/state/past_signatures.h \
 	ctl/sync/state/rewind.c ctl/sync/state/rewind.h \
 	ctl/sync/state/scrub.c ctl/sync/state/scrub.h \

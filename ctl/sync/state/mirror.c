@@ -9,14 +9,15 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/log.h"
+#include "ctl/sync/state/mirror_internal.h"
 
 #define PARTIAL "next.tmp"
 #define RELOAD "reload"
 #define TRASH "trash"
 #define NEXT_OF_0_3 "next"
-#define STATE_SUFFIX ".sync"
 #define READ_BYTES 65536u
 
 /* The name of the next version's manifest is the phase, so a later phase needs no free space. An interrupted switch is reverted. */
@@ -73,7 +74,7 @@ static bool write_file(const struct mirror *m, const char *name, struct slice by
     return fd >= 0 && close(fd) == 0 && is_ok;
 }
 
-static bool read_manifest(int dir_fd, const char *name, struct manifest *ret_manifest)
+bool mirror_read_manifest(int dir_fd, const char *name, struct manifest *ret_manifest)
 {
     int fd = walk_open_file(dir_fd, name);
     struct buf bytes = {0};
@@ -93,7 +94,7 @@ static bool read_manifest(int dir_fd, const char *name, struct manifest *ret_man
 enum status mirror_load(struct mirror *m, const char *name, struct manifest *ret_manifest, struct error *ret_error)
 {
     manifest_clear(ret_manifest);
-    return read_manifest(m->state_fd, name, ret_manifest) ? ST_OK : mirror_fail(m, "read", name, ret_error);
+    return mirror_read_manifest(m->state_fd, name, ret_manifest) ? ST_OK : mirror_fail(m, "read", name, ret_error);
 }
 
 static enum status save(struct mirror *m, const char *name, const struct manifest *manifest, bool flushes, struct error *ret_error)
@@ -256,8 +257,7 @@ static void append_hash(struct slice text, char separator, struct buf *out)
     buf_printf(out, "%c%02x%02x%02x%02x", separator, h[0], h[1], h[2], h[3]);
 }
 
-/* Appends how the names of a target's state directories begin. Below --state-dir, targets with the same name must differ. */
-static void append_state_name(const char *target, bool is_apart, struct buf *out)
+void mirror_append_state_name(const char *target, bool is_apart, struct buf *out)
 {
     buf_printf(out, "%s%s", is_apart ? "" : ".", strrchr(target, '/') + 1);
     if (is_apart)
@@ -277,7 +277,7 @@ static bool name_state(struct mirror *m, enum state_place place, bool is_apart, 
     if (place == STATE_INSIDE_BY_PATH)
         buf_append_text(out, STATE_SUFFIX);
     else
-        append_state_name(buf_text(&m->path), is_apart, out);
+        mirror_append_state_name(buf_text(&m->path), is_apart, out);
     if (place != STATE_BESIDE)
         append_hash(m->options.prefix, '-', out);
     return walk_exists(AT_FDCWD, buf_text(out));
@@ -322,7 +322,7 @@ static enum status set_target(struct mirror *m, const char *target, struct error
  * Only --in-place follows the target itself, to a directory. A link with a state directory of its own can be the one file that was
  * published, which must not lead sync elsewhere.
  */
-static enum status locate(struct mirror *m, struct error *ret_error)
+enum status mirror_locate(struct mirror *m, struct error *ret_error)
 {
     const char *given = buf_text(&m->given);
     enum status st = set_target(m, given, ret_error);
@@ -342,7 +342,7 @@ static bool has_same_prefix(struct mirror *m)
     bool is_same;
 
     manifest_init(&found);
-    is_same = fd >= 0 && read_manifest(fd, MIRROR_MANIFEST, &found) && slice_equal(found.prefix, m->options.prefix);
+    is_same = fd >= 0 && mirror_read_manifest(fd, MIRROR_MANIFEST, &found) && slice_equal(found.prefix, m->options.prefix);
     manifest_fini(&found);
     walk_close(fd);
     return is_same;
@@ -357,13 +357,13 @@ static bool is_same_mount(struct buf *a, struct buf *b)
            (s.st_dev == t.st_dev && file_get_mount_id(AT_FDCWD, buf_text(a), 0) == file_get_mount_id(AT_FDCWD, buf_text(b), 0));
 }
 
-static bool has_read_only_parent(struct mirror *m)
+bool mirror_has_read_only_parent(struct mirror *m)
 {
     return walk_exists(AT_FDCWD, buf_text(&m->path)) && faccessat(AT_FDCWD, buf_text(&m->parent), W_OK, AT_EACCESS) < 0;
 }
 
-/* Prefers a state directory that exists, so that --in-place can be added or dropped later. Returns whether it does. */
-static bool choose_state_path(struct mirror *m, bool is_apart)
+/* Prefers a state directory that exists, so that --in-place can be added or dropped later. */
+bool mirror_choose_state_path(struct mirror *m, bool is_apart)
 {
     bool is_in_place = m->options.is_in_place && m->layout != LAYOUT_FILE, may_be_inside = is_in_place && !is_apart;
     struct buf *path = &m->state_path;
@@ -373,7 +373,7 @@ static bool choose_state_path(struct mirror *m, bool is_apart)
     if (!is_in_place)
         return name_state(m, STATE_BESIDE, is_apart, path);
     /* The parent of a container's volume does not last as long as the volume. */
-    if (may_be_inside && (!is_same_mount(&m->path, &m->parent) || has_read_only_parent(m)))
+    if (may_be_inside && (!is_same_mount(&m->path, &m->parent) || mirror_has_read_only_parent(m)))
         return name_state(m, STATE_INSIDE_BY_PATH, false, path);
     return (name_state(m, STATE_BESIDE, is_apart, path) && has_same_prefix(m)) || name_state(m, STATE_BESIDE_BY_PATH, is_apart, path);
 }
@@ -393,7 +393,7 @@ enum status mirror_check_exchange(struct mirror *m, struct error *ret_error)
 enum status mirror_compare(struct mirror *m, struct scan *s, struct error *ret_error)
 {
     struct error ignored;
-    bool has_parent = locate(m, &ignored) == ST_OK;
+    bool has_parent = mirror_locate(m, &ignored) == ST_OK;
     bool is_ok, is_shared = mirror_is_shared(m);
 
     for (size_t i = 0; i < m->current.count; i++) {
@@ -427,7 +427,7 @@ enum status mirror_scan(struct mirror *m, struct error *ret_error)
     return st;
 }
 
-static bool is_own_state(const struct mirror *m, int dir_fd, const char *name)
+bool mirror_is_own_state(const struct mirror *m, int dir_fd, const char *name)
 {
     struct stat own, s;
 
@@ -453,7 +453,7 @@ static bool is_apart_state_of_file(struct mirror *m, const char *name)
     bool is_equal;
 
     buf_printf(&file, "%s/%.*s", dir[1] ? dir : "", (int)(len > suffix_len ? len - suffix_len : 0), name);
-    append_state_name(buf_text(&file), true, &expected);
+    mirror_append_state_name(buf_text(&file), true, &expected);
     is_equal = strcmp(buf_text(&expected), name) == 0;
     buf_fini(&file);
     buf_fini(&expected);
@@ -468,11 +468,11 @@ static bool search_claim(void *arg, int dir_fd, const char *name)
     struct manifest other;
     int fd;
 
-    if (!(lists_dir || lists_file) || is_own_state(c->mirror, dir_fd, name))
+    if (!(lists_dir || lists_file) || mirror_is_own_state(c->mirror, dir_fd, name))
         return true;
     manifest_init(&other);
     fd = walk_open_dir(dir_fd, name);
-    if (fd >= 0 && read_manifest(fd, MIRROR_MANIFEST, &other) && (other.layout == LAYOUT_FILE ? lists_file : lists_dir))
+    if (fd >= 0 && mirror_read_manifest(fd, MIRROR_MANIFEST, &other) && (other.layout == LAYOUT_FILE ? lists_file : lists_dir))
         for (size_t i = 1; i < other.count && !buf_len(c->path); i++) {
             const struct manifest_entry *theirs = &other.entries[i], *ours = manifest_find(c->plan, theirs->path);
             if (ours && !(S_ISDIR(ours->mode) && S_ISDIR(theirs->mode)) && !manifest_find(&c->mirror->current, ours->path)) {
@@ -498,13 +498,13 @@ bool mirror_find_claim(struct mirror *m, const struct manifest *plan, struct buf
     c.place = mirror_dir(m);
     walk_each(fd, ".", search_claim, &c);
     buf_clear(&c.begin);
-    append_state_name(mirror_dir(m), false, &c.begin);
+    mirror_append_state_name(mirror_dir(m), false, &c.begin);
     c.is_in_dir = false;
     buf_append(&parent, c.place, (size_t)(strrchr(c.place, '/') - c.place));
     c.place = buf_text(&parent);
     walk_each(fd, "..", search_claim, &c);
     buf_clear(&c.begin);
-    append_state_name(mirror_dir(m), true, &c.begin);
+    mirror_append_state_name(mirror_dir(m), true, &c.begin);
     c.place = buf_text(&m->state_parent);
     walk_each(AT_FDCWD, c.place, search_claim, &c);
     walk_close(fd);
@@ -568,6 +568,13 @@ static enum status take_over(struct mirror *m, struct error *ret_error)
     return st == ST_OK ? mirror_save(m, MIRROR_MANIFEST, &m->current, ret_error) : st;
 }
 
+enum status mirror_upgrade(struct mirror *m, struct error *ret_error)
+{
+    if (walk_exists(m->state_fd, NEXT_OF_0_3))
+        RETURN_IF_ERROR(recover_old_switch(m, ret_error));
+    return m->current.count && m->current.layout == LAYOUT_UNKNOWN ? take_over(m, ret_error) : ST_OK;
+}
+
 /* ---- opening ---- */
 
 /* Only in a volume that is shared as a whole: in a directory like /tmp, another user of the group could have planted it. */
@@ -604,7 +611,7 @@ static enum status lock_state(struct mirror *m, struct error *ret_error)
     return error_set(ret_error, ST_IO, "cannot lock %s: %s", path, strerror(errno));
 }
 
-static enum status load_machine(struct mirror *m, struct error *ret_error)
+enum status mirror_load_machine(struct mirror *m, struct error *ret_error)
 {
     enum install_phase phase = PHASE_COMMITTING;
     enum status st;
@@ -631,12 +638,10 @@ static enum status open_state(struct mirror *m, struct error *ret_error)
         manifest_swap(&m->current, &m->next);
     else if (st == ST_OK && m->current.count)
         st = mirror_save(m, MIRROR_MANIFEST, &m->current, ret_error);
-    if (st == ST_OK && walk_exists(m->state_fd, NEXT_OF_0_3))
-        st = recover_old_switch(m, ret_error);
-    if (st == ST_OK && m->current.count && m->current.layout == LAYOUT_UNKNOWN)
-        st = take_over(m, ret_error);
     if (st == ST_OK)
-        st = load_machine(m, ret_error);
+        st = mirror_upgrade(m, ret_error);
+    if (st == ST_OK)
+        st = mirror_load_machine(m, ret_error);
     if (st != ST_OK) {
         walk_close(m->state_fd);
         m->state_fd = -1;
@@ -646,9 +651,10 @@ static enum status open_state(struct mirror *m, struct error *ret_error)
 
 enum status mirror_reopen(struct mirror *m, struct error *ret_error)
 {
-    enum status st = locate(m, ret_error);
+    enum status st = mirror_locate(m, ret_error);
 
-    if (st != ST_OK || (choose_state_path(m, buf_len(&m->state_parent) > 0) && is_own_state(m, AT_FDCWD, buf_text(&m->state_path))))
+    if (st != ST_OK ||
+        (mirror_choose_state_path(m, buf_len(&m->state_parent) > 0) && mirror_is_own_state(m, AT_FDCWD, buf_text(&m->state_path))))
         return st;
     walk_close(m->state_fd);
     m->state_fd = -1;
@@ -683,7 +689,7 @@ static void fall_back_to_in_place(struct mirror *m)
 {
     bool is_mount_point = file_is_mount_point(AT_FDCWD, buf_text(&m->path));
 
-    if (m->layout != LAYOUT_EXCHANGE || !(is_mount_point || has_read_only_parent(m)))
+    if (m->layout != LAYOUT_EXCHANGE || !(is_mount_point || mirror_has_read_only_parent(m)))
         return;
     m->options.is_in_place = true;
     m->layout = LAYOUT_IN_PLACE;
@@ -692,7 +698,7 @@ static void fall_back_to_in_place(struct mirror *m)
                 is_mount_point ? "a mount point" : "a directory whose parent is read-only", buf_text(&m->path));
 }
 
-static enum status resolve_state_parent(struct mirror *m, struct error *ret_error)
+enum status mirror_locate_apart(struct mirror *m, struct error *ret_error)
 {
     const char *given = m->options.state_dir;
     bool is_new = mkdir(given, S_IRWXU) == 0;
@@ -702,7 +708,7 @@ static enum status resolve_state_parent(struct mirror *m, struct error *ret_erro
     if ((!is_new && errno != EEXIST) || !realpath(given, path))
         return error_set(ret_error, ST_IO, "--state-dir: cannot create %s: %s", given, strerror(errno));
     buf_append_text(&m->state_parent, path);
-    st = locate(m, ret_error);
+    st = mirror_locate(m, ret_error);
     if (st == ST_OK && is_below(&m->state_parent, &m->path))
         st =
             error_set(ret_error, ST_NOT_UNDERSTOOD, "--state-dir %s is inside %s; choose a directory outside it", path, buf_text(&m->path));
@@ -731,7 +737,7 @@ static enum status move_state(struct mirror *m, struct error *ret_error)
 
     buf_append_text(&to, buf_text(&m->state_path));
     buf_printf(&partial, "%s/.partial.%s", buf_text(&m->state_parent), strrchr(buf_text(&to), '/') + 1);
-    if (choose_state_path(m, false) && (st = lock_state(m, ret_error)) == ST_OK &&
+    if (mirror_choose_state_path(m, false) && (st = lock_state(m, ret_error)) == ST_OK &&
         (st = claim_partial(buf_text(&partial), ret_error)) == ST_OK &&
         !walk_move((struct place){AT_FDCWD, buf_text(&m->state_path)}, (struct place){AT_FDCWD, buf_text(&partial)}, &m->yield))
         st = error_set(ret_error, ST_IO, "cannot move %s to --state-dir: %s", buf_text(&m->state_path), strerror(errno));
@@ -761,16 +767,16 @@ enum status mirror_open(struct mirror *m, const struct mirror_options *options, 
     buf_append_text(&m->given, options->target);
     while (buf_len(&m->given) > 1 && m->given.data[m->given.end - 1] == '/')
         m->given.end--;
-    st = is_apart ? resolve_state_parent(m, ret_error) : locate(m, ret_error);
+    st = is_apart ? mirror_locate_apart(m, ret_error) : mirror_locate(m, ret_error);
     if (st != ST_OK)
         return st;
     find_layout(m);
     fall_back_to_in_place(m);
     if (m->layout == LAYOUT_EXCHANGE)
         st = mirror_check_exchange(m, ret_error);
-    if (st == ST_OK && is_apart && !choose_state_path(m, true))
+    if (st == ST_OK && is_apart && !mirror_choose_state_path(m, true))
         st = move_state(m, ret_error);
-    if (st == ST_OK && !choose_state_path(m, is_apart))
+    if (st == ST_OK && !mirror_choose_state_path(m, is_apart))
         st = refuse_foreign(m, ret_error); /* leaves no state directory beside a target that is refused */
     if (st == ST_OK)
         st = open_state(m, ret_error);
