@@ -145,6 +145,11 @@ libctl_a_SOURCES = \
 	ctl/sync/state/local_edits.c ctl/sync/state/local_edits.h \
 	ctl/sync/state/machine.c ctl/sync/state/machine.h \
 	ctl/sync/state/mirror.c ctl/sync/state/mirror.h ctl/sync/state/mirror_internal.h \
+	ctl/sync/state/mirror_claims.c \
+	ctl/sync/state/mirror_open.c \
+	ctl/sync/state/mirror_paths.c \
+	ctl/sync/state/mirror_scan.c \
+	ctl/sync/state/mirror_upgrade.c \
 	ctl/sync/state/past_signatures.c ctl/sync/state/past_signatures.h \
 	ctl/sync/state/rewind.c ctl/sync/state/rewind.h \
 	ctl/sync/state/scrub.c ctl/sync/state/scrub.h \
