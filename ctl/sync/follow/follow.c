@@ -70,7 +70,7 @@ static bool take_update_request(struct follower *f)
     listing_cache_clear(&f->updater->listings);
     f->updater->is_rendered = false;
     f->updater->repair = REPAIR_ALWAYS;
-    f->updater->judged.must_retry = true;
+    f->updater->last_tree.must_retry = true;
     return true;
 }
 
@@ -129,7 +129,7 @@ static void return_to_proven(struct follower *f, enum departure departure, const
 
     u->is_rendered = false;
     u->repair = REPAIR_NEVER;
-    u->judged.must_retry = true;
+    u->last_tree.must_retry = true;
     if (candidate) {
         u->left_candidate = candidate;
         u->left = st == ST_PERMISSION_DENIED ? DEPARTURE_NONE : departure;
@@ -375,7 +375,7 @@ static enum status update_and_report(struct follower *f, bool is_probe, struct e
     f->trigger.candidate = -1;                   /* the update reads the ticket, and any write of it meanwhile needs another */
     if (f->options->health->result != HEALTH_OK) /* a recovery must not pass for the state before the change */
         check_health(f, false);
-    f->updater->judged.must_retry |= clock_monotonic_ns() >= f->agenda.last_retry.due_ns;
+    f->updater->last_tree.must_retry |= clock_monotonic_ns() >= f->agenda.last_retry.due_ns;
     f->updater->request = (struct update_request){f->trigger.event_rev, is_probe, f->options->health->result == HEALTH_FAILING, true};
     st = f->options->reporter ? choose_name(f, ret_error) : ST_OK;
     if (st == ST_OK)
@@ -536,7 +536,7 @@ static enum status connect_store(struct follower *f, struct error *ret_error)
     f->trigger = (struct trigger){.candidate = -1};
     f->prepared.plan_id = 0; /* a restore reuses the IDs */
     f->updater->is_continuous = false;
-    f->updater->judged.must_retry = true;
+    f->updater->last_tree.must_retry = true;
     listing_cache_note_new_client(&f->updater->listings);
     f->updater->trust.scope = (struct signed_scope){0}; /* the user may have lost the permission */
     f->updater->mirror->yield.loop = f->client->loop;

@@ -270,7 +270,7 @@ static enum status forget_history(struct updater *u, struct error *ret_error)
 
     u->is_rendered = false;
     u->left_candidate = u->tried_rev = u->applied_read_rev = 0;
-    u->judged = (struct judged_tree){0};
+    u->last_tree = (struct last_tree){0};
     u->repair = REPAIR_ALWAYS;
     return u->trial.id ? st : render_forget(m, ret_error);
 }
@@ -454,22 +454,23 @@ static void end_trial(struct updater *u, const struct listing *l, bool is_reject
         past_signatures_add(m, m->current.signature, clock_wall_ns() / NS_PER_S, true);
 }
 
-static bool is_judged(const struct updater *u, const struct listing *l, uint64_t hash)
+static bool is_last_tree(const struct updater *u, const struct listing *l, uint64_t hash)
 {
-    const struct judged_tree *j = &u->judged;
+    const struct last_tree *last = &u->last_tree;
 
-    return hash == j->hash && l->version.cluster_id == j->version.cluster_id && !note_exists_after(l, j->version.changed_rev);
+    return hash == last->hash && l->version.cluster_id == last->version.cluster_id && !note_exists_after(l, last->version.changed_rev);
 }
 
 /* Returns whether the update is due only to an editor. It would repeat the check and the reloads of a rejected version. */
 static bool keeps_rejection(const struct updater *u, const struct listing *l, uint64_t hash)
 {
-    const struct judged_tree *j = &u->judged;
+    const struct last_tree *last = &u->last_tree;
     int64_t event_rev = u->request.event_rev;
-    bool is_tree_event = event_rev != j->event_rev && (event_rev <= l->version.changed_rev || l->version.key_count != j->version.key_count);
+    bool is_tree_event =
+        event_rev != last->event_rev && (event_rev <= l->version.changed_rev || l->version.key_count != last->version.key_count);
 
-    return j->rejection.status != ST_OK && !j->must_retry && is_tree_event && j->marker_rev == u->unproven.marker.rev &&
-           is_judged(u, l, hash);
+    return last->rejection.status != ST_OK && !last->must_retry && is_tree_event && last->marker_rev == u->unproven.marker.rev &&
+           is_last_tree(u, l, hash);
 }
 
 /* An open editor makes no new version. A new revision alone would run the render command, and end the return to the previous version. */
@@ -481,17 +482,17 @@ static int64_t choose_revision(const struct updater *u, const struct listing *l,
         return u->unproven.marker.rev;
     if (u->request.event_rev > rev && u->request.event_rev <= l->version.read_rev)
         rev = u->request.event_rev;
-    return u->judged.rev && rev > u->judged.rev && is_judged(u, l, hash) ? u->judged.rev : rev;
+    return u->last_tree.rev && rev > u->last_tree.rev && is_last_tree(u, l, hash) ? u->last_tree.rev : rev;
 }
 
 static void remember_tree(struct updater *u, const struct update *r, uint64_t hash)
 {
-    u->judged = (struct judged_tree){.rev = u->unproven.is_candidate ? 0 : r->rev,
-                                     .version = r->version,
-                                     .hash = hash,
-                                     .event_rev = u->request.event_rev,
-                                     .marker_rev = u->unproven.marker.rev,
-                                     .rejection = r->rejection};
+    u->last_tree = (struct last_tree){.rev = u->unproven.is_candidate ? 0 : r->rev,
+                                      .version = r->version,
+                                      .hash = hash,
+                                      .event_rev = u->request.event_rev,
+                                      .marker_rev = u->unproven.marker.rev,
+                                      .rejection = r->rejection};
 }
 
 static enum status update_from(struct updater *u, const struct listing *l, struct update *r, struct error *ret_error)
@@ -504,7 +505,7 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
     *r = (struct update){.version = l->version, .rev = choose_revision(u, l, hash)};
     if (keeps_rejection(u, l, hash)) {
         r->is_skipped = true;
-        r->rejection = u->judged.rejection;
+        r->rejection = u->last_tree.rejection;
         remember_tree(u, r, hash);
         return ST_OK;
     }
@@ -514,7 +515,7 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
     if (st != ST_OK && !b.is_store_error)
         r->rejection = *ret_error;
     u->applied_read_rev = st == ST_OK && !u->unproven.is_candidate ? b.read_rev : 0;
-    u->judged = (struct judged_tree){0};
+    u->last_tree = (struct last_tree){0};
     if (u->has_plain_plan && !b.is_store_error)
         remember_tree(u, r, hash);
     unmark_proven(&u->mirror->current);

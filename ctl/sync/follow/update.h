@@ -23,7 +23,7 @@ enum repair {
 };
 
 /* The tree that the last update has applied, or has rejected for its files. Otherwise, or if it syncs an editor's file, all zeros. */
-struct judged_tree {
+struct last_tree {
     int64_t rev; /* 0: it was a candidate */
     struct tree_version version;
     uint64_t hash;                 /* see editor_files_hash_others */
@@ -51,7 +51,7 @@ struct updater {
     struct error left_reason; /* why it rejects that candidate from then on */
     enum departure left;      /* DEPARTURE_NONE if the ticket is foreign, or the return was refused */
     enum repair repair;
-    struct judged_tree judged;
+    struct last_tree last_tree;
     int64_t applied_read_rev; /* at which the last applied tree was read; 0: unknown */
     bool has_plain_plan;      /* the last update has tried to deploy a plan without the files of editors */
     int64_t tried_rev;        /* of the last update */

@@ -50,7 +50,7 @@ void rewind_note_tree(struct mirror *m, const char *name)
     (void)!symlinkat(name, m->state_fd, TREE);
 }
 
-static bool link_anew(const struct mirror *m, const char *from, const char *to)
+static bool replace_link(const struct mirror *m, const char *from, const char *to)
 {
     unlinkat(m->state_fd, to, 0);
     return linkat(m->state_fd, from, m->state_fd, to, 0) == 0;
@@ -59,8 +59,8 @@ static bool link_anew(const struct mirror *m, const char *from, const char *to)
 /* A commit must succeed on a full disk. Without the record, a return installs the store's tree or proven/. */
 void rewind_record(struct mirror *m)
 {
-    if (!rewind_exists(m) && m->current.count && !m->next.was_empty && !m->next.is_none && link_anew(m, MIRROR_MANIFEST, EARLIER))
-        link_anew(m, MIRROR_COMMITTING, MIRROR_REWIND);
+    if (!rewind_exists(m) && m->current.count && !m->next.was_empty && !m->next.is_none && replace_link(m, MIRROR_MANIFEST, EARLIER))
+        replace_link(m, MIRROR_COMMITTING, MIRROR_REWIND);
 }
 
 /* A revert in place expects the entries of the switch, and must not overwrite what others have put where it removed one. */
