@@ -45,10 +45,7 @@ static enum status print_status(struct command_call *call, struct error *ret_err
         return st;
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
     table_add_text(&t, slice_of_text(private_store_is_listening(&s, &pid) ? "running" : private_store_is_locked(&s) ? "busy" : "stopped"));
-    if (pid)
-        table_add_number(&t, pid);
-    else
-        table_add_unknown(&t);
+    admin_add_number(&t, pid);
     if (nftw(s.data_dir, count_file, WALK_DESCRIPTORS, FTW_PHYS) == 0)
         table_add_size(&t, walked_bytes);
     else

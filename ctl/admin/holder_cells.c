@@ -27,10 +27,7 @@ void holder_cells_add(struct table *t, const Mvccpb__KeyValue *kv)
             h.host.len = 0;
     }
     admin_add_text(t, h.host);
-    if (h.pid)
-        table_add_number(t, h.pid);
-    else
-        table_add_unknown(t);
+    admin_add_number(t, h.pid);
     admin_add_text(t, h.command);
     admin_add_text(t, h.user);
     admin_add_text(t, author.who_case == MVCCPB__AUTHOR__WHO_USER ? slice_of_field(author.user) : slice_of(NULL, 0));

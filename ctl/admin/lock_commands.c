@@ -222,10 +222,7 @@ static void add_row(struct table *t, const struct lock_entry *e)
     table_add_text(t, slice_of_text(e->is_fcntl ? "fcntl" : "flock"));
     table_add_text(t, e->ranges.len ? e->ranges : slice_of_text("all"));
     holder_cells_add(t, e->kv);
-    if (e->blocker_id)
-        table_add_number(t, e->blocker_id);
-    else
-        table_add_unknown(t);
+    admin_add_number(t, e->blocker_id);
 }
 
 static enum status list_locks(struct command_call *call, struct error *ret_error)

@@ -32,6 +32,14 @@ void admin_add_text(struct table *t, struct slice text)
         table_add_unknown(t);
 }
 
+void admin_add_number(struct table *t, int64_t number)
+{
+    if (number)
+        table_add_number(t, number);
+    else
+        table_add_unknown(t);
+}
+
 void admin_add_time(struct table *t, int64_t unix_ns)
 {
     if (unix_ns)

@@ -28,8 +28,9 @@ extern const struct option_row admin_json_rows[1];
 /* Prints a line in which control characters are escaped, because it contains names from the store or the command line. */
 void admin_print(const char *format, ...) PRINTF_LIKE(1, 2);
 
-/* Add a cell that is unknown if the text is empty, or the time is 0. */
+/* Add a cell that is unknown if the text is empty, or the number or time is 0. */
 void admin_add_text(struct table *t, struct slice text);
+void admin_add_number(struct table *t, int64_t number);
 void admin_add_time(struct table *t, int64_t unix_ns);
 /* Adds the path of a key, as a mount of the prefix / shows it. Any other key is shown as it is. */
 void admin_add_path(struct table *t, struct slice key);

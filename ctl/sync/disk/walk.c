@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 
 #define READ_BYTES 65536
@@ -25,11 +26,7 @@ int walk_open_file(int dir_fd, const char *name)
 
 void walk_close(int fd)
 {
-    int error = errno;
-
-    if (fd >= 0)
-        close(fd);
-    errno = error;
+    close_cleanup(&fd);
 }
 
 int walk_open_parent(int root_fd, const char *path, const char **ret_name)
@@ -275,6 +272,11 @@ bool walk_remove(int parent_fd, const char *name, const struct loop_yield *yield
 
 /* ---- scanning and listing ---- */
 
+void scan_fini(struct scan *s)
+{
+    buf_fini(&s->first_foreign);
+}
+
 struct scanner {
     struct manifest *manifest;
     const struct loop_yield *yield;
@@ -505,6 +507,13 @@ bool walk_list(int parent_fd, const char *name, const struct loop_yield *yield, 
 }
 
 /* ---- flushing ---- */
+
+bool walk_flush_dir(int parent_fd, const char *name)
+{
+    CLEANUP(close_cleanup) int fd = walk_open_dir(parent_fd, name);
+
+    return fd >= 0 && fsync(fd) == 0;
+}
 
 struct flush {
     int fd, error;

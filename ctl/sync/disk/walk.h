@@ -37,8 +37,11 @@ struct scan {
     size_t intact_count;      /* entries of the manifest that are unchanged */
     size_t corrupt_count;     /* with reads_all: files that differ although their identity is unchanged; they lose that identity */
     size_t foreign_count;     /* entries on disk that the manifest lacks; never the root */
-    struct buf first_foreign; /* its path; the caller frees it */
+    struct buf first_foreign; /* its path */
 };
+
+/* Frees first_foreign. The counts stay valid. */
+void scan_fini(struct scan *s);
 
 /*
  * Compares the directory `name` with a manifest, and sets `found`, is_intact and `rights` of each entry. It reads only the files whose identity has
@@ -79,6 +82,7 @@ bool walk_can_hide(const char *path);
 const char *walk_stored_name(const char *path, bool is_hidden, char ret_path[PATH_MAX]);
 /* Closes the descriptor unless it is negative, and keeps errno. */
 void walk_close(int fd);
+bool walk_flush_dir(int parent_fd, const char *name);
 /* Flushes the file system of `fd` to disk. */
 bool walk_syncfs(int fd, const struct loop_yield *yield);
 

@@ -77,7 +77,7 @@ static enum status inspect(struct mirror *m, struct manifest *plan, struct error
 
     if (st == ST_OK && !copy_found(m, plan) && !walk_scan(AT_FDCWD, mirror_dir(m), plan, &m->yield, &s))
         st = error_set(ret_error, ST_IO, "cannot list %s: %s", mirror_dir(m), strerror(errno));
-    buf_fini(&s.first_foreign);
+    scan_fini(&s);
     if (mirror_is_shared(m))
         changes_mark_shared(&m->current, plan);
     for (size_t i = 0; i < plan->count; i++) {

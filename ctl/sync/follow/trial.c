@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "common/file.h"
+#include "common/cleanup.h"
 #include "ctl/sync/disk/boot_id.h"
 #include "ctl/sync/follow/deploy.h"
 #include "ctl/sync/state/past_signatures.h"
@@ -13,7 +13,6 @@
 #include "proto/json_fields.h"
 
 #define TRIAL "trial"
-#define TRIAL_PARTIAL "trial.tmp"
 #define TRIAL_MANIFEST "trial.manifest"
 #define TRIAL_BYTES_MAX 1024
 #define RETRY_NS (10 * NS_PER_S)
@@ -50,9 +49,7 @@ void trial_load(struct trial *t, struct mirror *m)
 static enum status save(const struct trial *t, struct mirror *m, struct error *ret_error)
 {
     struct json_object *object = fields_new();
-    struct buf text = {0};
-    int fd;
-    bool is_ok;
+    CLEANUP(buf_fini) struct buf text = {0};
 
     fields_add_number(object, "id", t->id);
     fields_add_number(object, "candidate", t->is_candidate);
@@ -62,12 +59,7 @@ static enum status save(const struct trial *t, struct mirror *m, struct error *r
     fields_add_text(object, "boot", slice_of_text(boot_id().text));
     fields_add_text(object, "signer", slice_of_text(t->proven_signer));
     fields_finish(object, &text);
-    fd = openat(m->state_fd, TRIAL_PARTIAL, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, S_IRUSR | S_IWUSR);
-    is_ok = fd >= 0 && file_write_all(fd, buf_text(&text), buf_len(&text)) && fsync(fd) == 0 &&
-            renameat(m->state_fd, TRIAL_PARTIAL, m->state_fd, TRIAL) == 0 && fsync(m->state_fd) == 0;
-    walk_close(fd);
-    buf_fini(&text);
-    return is_ok ? ST_OK : mirror_fail(m, "write", TRIAL, ret_error);
+    return mirror_write(m, TRIAL, buf_slice(&text), ret_error);
 }
 
 /* A return needs the signature, which must not expire meanwhile. An earlier trial may have ended without an update that says so. */

@@ -411,13 +411,10 @@ static enum status flush(struct builder *w)
 
     for (size_t i = 0; st == ST_OK && i < plan->count; i++) {
         const struct manifest_entry *e = find_dir_to_flush(w->build, &plan->entries[i]);
-        int fd;
         if (!e || ++w->unflushed_count > WALK_FSYNCS_MAX)
             continue;
-        fd = walk_open_dir(w->fd, e->path);
-        if (fd < 0 || fsync(fd) < 0)
-            st = fail(w, "flush", e);
-        walk_close(fd);
+        if (!walk_flush_dir(w->fd, e->path))
+            return fail(w, "flush", e);
         loop_yield_if_due(&w->mirror->yield);
     }
     if (st == ST_OK && w->unflushed_count > WALK_FSYNCS_MAX && !walk_syncfs(w->fd, &w->mirror->yield))
@@ -551,7 +548,7 @@ enum status build_copy(struct mirror *m, const char *name, bool is_spare, bool *
         st = kept_tree_save(m, name, &list, ret_error);
     walk_close(b.old_fd);
     manifest_fini(&list);
-    buf_fini(&s.first_foreign);
+    scan_fini(&s);
     return st;
 }
 

@@ -29,7 +29,7 @@ bool kept_tree_load(struct mirror *m, const char *name, struct scan *s, struct m
     s->finds_hidden = true;
     if (!load_manifest(m, name, ret_list) || (ret_list->count && !walk_scan(m->state_fd, name, ret_list, &m->yield, s)))
         manifest_clear(ret_list);
-    buf_fini(&s->first_foreign);
+    scan_fini(s);
     return ret_list->count > 0;
 }
 

@@ -59,6 +59,6 @@ bool local_edits_poll(struct local_edits *w, struct mirror *m)
     is_changed = !slice_equal(buf_slice(&paths), buf_slice(&w->paths));
     buf_fini(&w->paths);
     w->paths = paths;
-    buf_fini(&s.first_foreign);
+    scan_fini(&s);
     return is_changed;
 }

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "ctl/sync/state/mirror_internal.h"
 
@@ -43,12 +44,30 @@ bool mirror_hides(const struct mirror *m)
     return !buf_len(&m->state_parent);
 }
 
+static int create_file(const struct mirror *m, const char *name)
+{
+    return openat(m->state_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, S_IRUSR | S_IWUSR);
+}
+
 static bool write_file(const struct mirror *m, const char *name, struct slice bytes, bool flushes)
 {
-    int fd = openat(m->state_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    int fd = create_file(m, name);
     bool is_ok = fd >= 0 && file_write_all(fd, bytes.data, bytes.len) && (!flushes || fsync(fd) == 0);
 
     return fd >= 0 && close(fd) == 0 && is_ok;
+}
+
+enum status mirror_write(struct mirror *m, const char *name, struct slice bytes, struct error *ret_error)
+{
+    CLEANUP(close_cleanup) int fd = -1;
+    char partial[NAME_MAX];
+
+    snprintf(partial, sizeof partial, "%s.tmp", name);
+    fd = create_file(m, partial);
+    if (fd < 0 || !file_write_all(fd, bytes.data, bytes.len) || fsync(fd) < 0 || renameat(m->state_fd, partial, m->state_fd, name) < 0 ||
+        fsync(m->state_fd) < 0)
+        return mirror_fail(m, "write", name, ret_error);
+    return ST_OK;
 }
 
 bool mirror_read_manifest(int dir_fd, const char *name, struct manifest *ret_manifest)

@@ -81,6 +81,8 @@ bool mirror_find_claim(struct mirror *m, const struct manifest *plan, struct buf
 
 /* Makes the state directory agree with m->machine. When the machine has become idle after a commit, `next` becomes `current`. */
 enum status mirror_store(struct mirror *m, struct error *ret_error) MUST_CHECK;
+/* Replaces a file of the state directory through NAME.tmp, and flushes both the file and the directory. */
+enum status mirror_write(struct mirror *m, const char *name, struct slice bytes, struct error *ret_error) MUST_CHECK;
 /* A missing or corrupt file gives an empty manifest. */
 enum status mirror_load(struct mirror *m, const char *name, struct manifest *ret_manifest, struct error *ret_error) MUST_CHECK;
 enum status mirror_save(struct mirror *m, const char *name, const struct manifest *manifest, struct error *ret_error) MUST_CHECK;

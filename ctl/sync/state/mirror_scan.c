@@ -38,6 +38,6 @@ enum status mirror_scan(struct mirror *m, struct error *ret_error)
                        "%s/%.300s was not created by raftctl sync; move it away, pass --in-place to leave it there, or pass --force to "
                        "replace the contents of the directory",
                        buf_text(&m->path), buf_text(&s.first_foreign));
-    buf_fini(&s.first_foreign);
+    scan_fini(&s);
     return st;
 }

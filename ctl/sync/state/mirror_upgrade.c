@@ -13,7 +13,7 @@ static size_t count_differences(struct mirror *m, struct manifest *manifest)
     struct scan s = {0};
 
     walk_scan(AT_FDCWD, buf_text(&m->path), manifest, &m->yield, &s);
-    buf_fini(&s.first_foreign);
+    scan_fini(&s);
     return manifest->count - s.intact_count + s.foreign_count;
 }
 

@@ -5,14 +5,12 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "common/file.h"
 #include "common/log.h"
 #include "common/text_file.h"
 #include "ctl/tree/signature.h"
 #include "proto/fields.h"
 
 #define RAN "signatures"
-#define RAN_PARTIAL "signatures.tmp"
 #define RECENT_MAX 2
 #define RAN_BYTES_MAX ((RECENT_MAX + 2) * (size_t)SIGNATURE_BYTES_MAX)
 
@@ -37,17 +35,11 @@ static void save(struct mirror *m, const Raftfs__SyncSignatures *ran)
 {
     struct buf bytes = {0};
     struct error error;
-    int fd;
 
     buf_commit(&bytes, raftfs__sync_signatures__pack(ran, buf_reserve(&bytes, raftfs__sync_signatures__get_packed_size(ran))));
-    fd = openat(m->state_fd, RAN_PARTIAL, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, S_IRUSR | S_IWUSR);
-    if (fd < 0 || !file_write_all(fd, buf_slice(&bytes).data, buf_len(&bytes)) || fsync(fd) < 0 ||
-        renameat(m->state_fd, RAN_PARTIAL, m->state_fd, RAN) < 0 || fsync(m->state_fd) < 0) {
-        mirror_fail(m, "write", RAN, &error);
+    if (mirror_write(m, RAN, buf_slice(&bytes), &error) != ST_OK)
         log_warning("sync.signature_lost",
                     "cannot return to this version once its signature expires; free space, and send SIGHUP why=\"%s\"", error.text);
-    }
-    walk_close(fd);
     buf_fini(&bytes);
 }
 

@@ -39,7 +39,7 @@ static bool scrub_dir(struct mirror *m, size_t *corrupt_count)
     struct error ignored;
     bool is_read = !m->current.count || mirror_compare(m, &s, &ignored) == ST_OK;
 
-    buf_fini(&s.first_foreign);
+    scan_fini(&s);
     *corrupt_count += s.corrupt_count;
     return (!s.corrupt_count || mirror_save(m, MIRROR_MANIFEST, &m->current, &ignored) == ST_OK) && is_read;
 }
@@ -72,7 +72,7 @@ static bool scrub_added(struct mirror *m, size_t *corrupt_count)
         walk_scan(m->state_fd, MIRROR_ADDED, &earlier, &m->yield, &s);
     manifest_fini(&earlier);
     manifest_fini(&last);
-    buf_fini(&s.first_foreign);
+    scan_fini(&s);
     *corrupt_count += s.corrupt_count;
     return !s.corrupt_count || rewind_drop(m, &ignored) == ST_OK;
 }

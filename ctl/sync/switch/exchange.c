@@ -28,11 +28,9 @@ static enum status fail_rename(struct mirror *m, struct error *ret_error)
 
 static enum status flush_parent(struct mirror *m, struct error *ret_error)
 {
-    int fd = walk_open_dir(AT_FDCWD, buf_text(&m->parent));
-    bool is_ok = fd >= 0 && fsync(fd) == 0;
-
-    walk_close(fd);
-    return is_ok ? ST_OK : error_set(ret_error, ST_IO, "cannot flush %s to disk: %s", buf_text(&m->parent), strerror(errno));
+    if (walk_flush_dir(AT_FDCWD, buf_text(&m->parent)))
+        return ST_OK;
+    return error_set(ret_error, ST_IO, "cannot flush %s to disk: %s", buf_text(&m->parent), strerror(errno));
 }
 
 static bool exchange(struct mirror *m)
@@ -86,7 +84,7 @@ static bool is_switched(struct mirror *m)
         return false;
     /* DIR was removed, or the inode numbers have changed, as in a copy of the parent. */
     walk_scan(m->state_fd, MIRROR_BUILD, &m->next, &m->yield, &s);
-    buf_fini(&s.first_foreign);
+    scan_fini(&s);
     return s.intact_count < m->next.count;
 }
 
@@ -96,7 +94,7 @@ static bool scan_build(struct mirror *m, struct manifest *manifest)
     struct scan s = {.skips_contents = true, .skips_files = true, .finds_hidden = true};
     bool is_own = walk_scan(m->state_fd, MIRROR_BUILD, manifest, &m->yield, &s) && !s.foreign_count;
 
-    buf_fini(&s.first_foreign);
+    scan_fini(&s);
     return is_own;
 }
 
