@@ -8,9 +8,10 @@ struct boot_id boot_id(void)
     FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
     struct boot_id id = {""};
 
-    if (file && fscanf(file, "%39s", id.text) != 1)
+    if (!file)
+        return id;
+    if (fscanf(file, "%39s", id.text) != 1)
         id.text[0] = 0;
-    if (file)
-        fclose(file);
+    fclose(file);
     return id;
 }

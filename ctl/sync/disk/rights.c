@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/buf.h"
+#include "common/cleanup.h"
 #include "net/tls/digest.h"
 
 #define DIGEST_IS_KNOWN 2u
@@ -83,42 +84,38 @@ static void rights_fini(struct rights *r)
 
 uint64_t rights_digest(struct place p)
 {
-    struct rights r;
+    CLEANUP(rights_fini) struct rights r = {0};
     uint64_t digest = 0;
 
-    if (rights_read(&r, p)) {
-        for (size_t i = 0; i < ATTRIBUTE_COUNT; i++) {
-            uint8_t sha256[DIGEST_SHA256_BYTES];
-            uint64_t part = 0;
-            if (buf_len(&r.values[i])) {
-                digest_sha256(buf_slice(&r.values[i]), sha256);
-                memcpy(&part, sha256 + i, sizeof part);
-            }
-            digest ^= part;
-        }
-        digest = (digest & ~(uint64_t)RIGHTS_HAS_ACL) | DIGEST_IS_KNOWN | (buf_len(&r.values[ACCESS_ACL]) ? RIGHTS_HAS_ACL : 0);
+    if (!rights_read(&r, p))
+        return 0;
+    for (size_t i = 0; i < ATTRIBUTE_COUNT; i++) {
+        uint8_t sha256[DIGEST_SHA256_BYTES];
+        uint64_t part;
+        if (!buf_len(&r.values[i]))
+            continue;
+        digest_sha256(buf_slice(&r.values[i]), sha256);
+        memcpy(&part, sha256 + i, sizeof part);
+        digest ^= part;
     }
-    rights_fini(&r);
-    return digest;
+    return (digest & ~(uint64_t)RIGHTS_HAS_ACL) | DIGEST_IS_KNOWN | (buf_len(&r.values[ACCESS_ACL]) ? RIGHTS_HAS_ACL : 0);
 }
 
+/* Copies as many as it can. */
 static bool copy_attributes(struct place from, struct place to, enum attribute first)
 {
-    struct rights source, target;
-    int error = rights_read(&source, from) ? 0 : errno;
-    bool is_read = rights_read(&target, to) && !error;
+    CLEANUP(rights_fini) struct rights source = {0}, target = {0};
+    int error = 0;
 
-    if (!is_read && !error)
-        error = errno;
-    for (size_t i = first; is_read && i < ATTRIBUTE_COUNT; i++) {
+    if (!rights_read(&source, from) || !rights_read(&target, to))
+        return false;
+    for (size_t i = first; i < ATTRIBUTE_COUNT; i++) {
         struct slice value = buf_slice(&source.values[i]);
         if (slice_equal(value, buf_slice(&target.values[i])) || (!value.len && i > DEFAULT_ACL)) /* the others cannot be removed */
             continue;
         if (set_attribute(&target, names[i], value) < 0)
             error = errno;
     }
-    rights_fini(&source);
-    rights_fini(&target);
     errno = error;
     return !error;
 }
@@ -136,11 +133,10 @@ bool rights_copy_inherited(struct place from, struct place to)
 /* The mask limits the owning group too, so that group loses in its own entry what the mask keeps beyond `mode`. */
 bool rights_chmod(struct place p, mode_t mode, mode_t *revoked)
 {
-    struct rights r;
+    CLEANUP(rights_fini) struct rights r = {0};
     struct buf *acl = &r.values[ACCESS_ACL];
     struct stat s;
     mode_t kept = 0, returned = *revoked & mode;
-    bool is_ok = true;
 
     if (rights_read(&r, p) && buf_len(acl) && fstatat(p.dir_fd, p.name, &s, AT_SYMLINK_NOFOLLOW) == 0)
         kept = s.st_mode & S_IRWXG & (mode >> 3) & ~mode;
@@ -156,10 +152,10 @@ bool rights_chmod(struct place p, mode_t mode, mode_t *revoked)
             }
             memcpy(acl->data + at, &entry, sizeof entry);
         }
-        is_ok = set_attribute(&r, names[ACCESS_ACL], buf_slice(acl)) == 0;
+        if (set_attribute(&r, names[ACCESS_ACL], buf_slice(acl)) < 0)
+            return false;
     }
-    rights_fini(&r);
-    return is_ok && fchmodat(p.dir_fd, p.name, (mode | kept) & ALLPERMS, 0) == 0;
+    return fchmodat(p.dir_fd, p.name, (mode | kept) & ALLPERMS, 0) == 0;
 }
 
 bool rights_keep_set_gid(gid_t gid)
@@ -196,10 +192,17 @@ bool rights_clone(struct place from, struct place to)
 {
     struct stat s;
 
-    return fstatat(from.dir_fd, from.name, &s, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) == 0 &&
-           (rights_chown(to, s.st_uid, s.st_gid) || rights_are_refused()) && (rights_copy(from, to) || rights_are_refused()) &&
-           (S_ISLNK(s.st_mode) || (*to.name ? fchmodat(to.dir_fd, to.name, s.st_mode & ALLPERMS, AT_SYMLINK_NOFOLLOW)
-                                            : fchmod(to.dir_fd, s.st_mode & ALLPERMS)) == 0);
+    if (fstatat(from.dir_fd, from.name, &s, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) < 0)
+        return false;
+    if (!rights_chown(to, s.st_uid, s.st_gid) && !rights_are_refused())
+        return false;
+    if (!rights_copy(from, to) && !rights_are_refused())
+        return false;
+    if (S_ISLNK(s.st_mode))
+        return true;
+    if (!*to.name)
+        return fchmod(to.dir_fd, s.st_mode & ALLPERMS) == 0;
+    return fchmodat(to.dir_fd, to.name, s.st_mode & ALLPERMS, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
 void rights_drop_default(int fd)

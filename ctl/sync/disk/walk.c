@@ -33,12 +33,13 @@ int walk_open_parent(int root_fd, const char *path, const char **ret_name)
 {
     int fd = fcntl(root_fd, F_DUPFD_CLOEXEC, 0);
 
-    for (const char *slash; fd >= 0 && (slash = strchr(path, '/')); path = slash + 1) {
+    for (const char *slash = strchr(path, '/'); fd >= 0 && slash; slash = strchr(path, '/')) {
         char name[PATH_MAX];
         int parent_fd = fd;
         snprintf(name, sizeof name, "%.*s", (int)(slash - path), path);
         fd = walk_open_dir(parent_fd, name);
         walk_close(parent_fd);
+        path = slash + 1;
     }
     *ret_name = path;
     return fd;
@@ -51,22 +52,29 @@ bool walk_exists(int dir_fd, const char *name)
     return fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
+static void closedir_cleanup(DIR **dir)
+{
+    int error = errno;
+
+    if (*dir)
+        closedir(*dir);
+    errno = error;
+}
+
 /* `type` is the S_IFMT part of the mode, or 0 if the file system does not report it. */
 static bool each_dirent(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const char *name, mode_t type), void *arg)
 {
-    int fd = walk_open_dir(parent_fd, name), error;
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    const struct dirent *d = NULL;
+    int fd = walk_open_dir(parent_fd, name);
+    CLEANUP(closedir_cleanup) DIR *dir = fd < 0 ? NULL : fdopendir(fd);
 
-    while (dir && (d = file_next(dir)) && visit_fn(arg, fd, d->d_name, DTTOIF((mode_t)d->d_type)))
-        continue;
-    error = errno;
-    if (dir)
-        closedir(dir);
-    else
+    if (!dir) {
         walk_close(fd);
-    errno = error;
-    return dir && !d && !error;
+        return false;
+    }
+    for (const struct dirent *d = file_next(dir); d; d = file_next(dir))
+        if (!visit_fn(arg, fd, d->d_name, DTTOIF((mode_t)d->d_type)))
+            return false;
+    return !errno;
 }
 
 struct name_visitor {
@@ -151,46 +159,71 @@ bool walk_copy_bytes(int from_fd, int to_fd, const struct loop_yield *yield)
 static bool flush_parent(struct place p)
 {
     const char *name;
-    int fd = walk_open_parent(p.dir_fd, p.name, &name);
-    bool is_ok = fd >= 0 && fsync(fd) == 0;
+    CLEANUP(close_cleanup) int fd = walk_open_parent(p.dir_fd, p.name, &name);
 
-    walk_close(fd);
-    return is_ok;
+    return fd >= 0 && fsync(fd) == 0;
+}
+
+static bool fail_with(int error)
+{
+    errno = error;
+    return false;
+}
+
+static bool rename_and_flush(struct place from, struct place to)
+{
+    return renameat(from.dir_fd, from.name, to.dir_fd, to.name) == 0 && flush_parent(to);
+}
+
+static bool copy_link(struct place from, const struct stat *s, struct place partial, struct place to)
+{
+    static char target[PATH_MAX];
+    const struct timespec times[] = {s->st_atim, s->st_mtim};
+
+    memset(target, 0, sizeof target);
+    if (readlinkat(from.dir_fd, from.name, target, sizeof target - 1) <= 0 || symlinkat(target, partial.dir_fd, partial.name) < 0)
+        return false;
+    if (!rights_clone(from, partial) || utimensat(partial.dir_fd, partial.name, times, AT_SYMLINK_NOFOLLOW) < 0)
+        return false;
+    return rename_and_flush(partial, to);
+}
+
+static bool copy_regular(struct place from, const struct stat *s, struct place partial, struct place to, const struct loop_yield *yield)
+{
+    const struct timespec times[] = {s->st_atim, s->st_mtim};
+    CLEANUP(close_cleanup) int fd = -1, from_fd = -1;
+
+    if (!S_ISREG(s->st_mode))
+        return fail_with(EXDEV);
+    if (file_is_mount_point(from.dir_fd, from.name))
+        return fail_with(EBUSY);
+    from_fd = walk_open_file(from.dir_fd, from.name);
+    if (from_fd < 0)
+        return false;
+    fd = openat(partial.dir_fd, partial.name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    if (fd < 0 || !walk_copy_bytes(from_fd, fd, yield))
+        return false;
+    /* A user who may write to either directory can have put another file under the name meanwhile. */
+    if (!rights_clone((struct place){from_fd, ""}, (struct place){fd, ""}) || futimens(fd, times) < 0 || fsync(fd) < 0)
+        return false;
+    return rename_and_flush(partial, to);
 }
 
 bool walk_copy_file(struct place from, struct place to, const struct loop_yield *yield)
 {
-    static char target[PATH_MAX];
-    const struct place copy = {to.dir_fd, WALK_HIDDEN_SUFFIX};
-    int from_fd = -1, fd = -1, error;
+    const struct place partial = {to.dir_fd, WALK_HIDDEN_SUFFIX};
     struct stat s;
-    bool is_ok = fstatat(from.dir_fd, from.name, &s, AT_SYMLINK_NOFOLLOW) == 0;
+    bool exists = fstatat(from.dir_fd, from.name, &s, AT_SYMLINK_NOFOLLOW) == 0;
+    int error;
 
-    unlinkat(copy.dir_fd, copy.name, 0);
-    if (is_ok && S_ISLNK(s.st_mode)) {
-        memset(target, 0, sizeof target);
-        is_ok = readlinkat(from.dir_fd, from.name, target, sizeof target - 1) > 0 && symlinkat(target, copy.dir_fd, copy.name) == 0;
-    } else {
-        errno = !is_ok ? ENOENT : S_ISREG(s.st_mode) ? EBUSY : EXDEV;
-        is_ok = is_ok && S_ISREG(s.st_mode) && !file_is_mount_point(from.dir_fd, from.name) &&
-                (from_fd = walk_open_file(from.dir_fd, from.name)) >= 0 &&
-                (fd = openat(copy.dir_fd, copy.name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR)) >= 0 &&
-                walk_copy_bytes(from_fd, fd, yield);
-    }
-    if (is_ok && fd >= 0) /* a user who may write to either directory can have put another file under the name meanwhile */
-        is_ok = rights_clone((struct place){from_fd, ""}, (struct place){fd, ""}) &&
-                futimens(fd, (struct timespec[]){s.st_atim, s.st_mtim}) == 0 && fsync(fd) == 0;
-    else if (is_ok)
-        is_ok = rights_clone(from, copy) &&
-                utimensat(copy.dir_fd, copy.name, (struct timespec[]){s.st_atim, s.st_mtim}, AT_SYMLINK_NOFOLLOW) == 0;
-    is_ok = is_ok && renameat(copy.dir_fd, copy.name, to.dir_fd, to.name) == 0 && flush_parent(to);
+    unlinkat(partial.dir_fd, partial.name, 0);
+    if (!exists)
+        return fail_with(ENOENT);
+    if (S_ISLNK(s.st_mode) ? copy_link(from, &s, partial, to) : copy_regular(from, &s, partial, to, yield))
+        return true;
     error = errno;
-    if (!is_ok)
-        unlinkat(copy.dir_fd, copy.name, 0);
-    walk_close(from_fd);
-    walk_close(fd);
-    errno = error;
-    return is_ok;
+    unlinkat(partial.dir_fd, partial.name, 0);
+    return fail_with(error);
 }
 
 struct mover {
@@ -215,25 +248,33 @@ bool walk_unlink_duplicate(struct place name, struct place other)
     return s.st_dev != t.st_dev || s.st_ino != t.st_ino || unlinkat(name.dir_fd, name.name, 0) == 0;
 }
 
+static bool move_dir_by_entries(struct place from, struct place to, const struct loop_yield *yield)
+{
+    CLEANUP(close_cleanup) int to_fd = -1;
+    bool is_new;
+
+    if (file_is_mount_point(from.dir_fd, from.name))
+        return fail_with(EBUSY);
+    is_new = mkdirat(to.dir_fd, to.name, S_IRWXU) == 0;
+    if (is_new ? !rights_clone(from, to) : errno != EEXIST)
+        return false;
+    to_fd = walk_open_dir(to.dir_fd, to.name);
+    if (to_fd < 0 || !walk_each(from.dir_fd, from.name, move_entry, &(struct mover){to_fd, yield}))
+        return false;
+    return fsync(to_fd) == 0 && unlinkat(from.dir_fd, from.name, AT_REMOVEDIR) == 0;
+}
+
 bool walk_move(struct place from, struct place to, const struct loop_yield *yield)
 {
-    struct mover m = {.to_fd = -1, .yield = yield};
     struct stat s;
-    bool is_ok;
 
     if (renameat(from.dir_fd, from.name, to.dir_fd, to.name) == 0)
         return walk_unlink_duplicate(from, to);
     if ((errno != EXDEV && errno != ENOTEMPTY && errno != EEXIST) || fstatat(from.dir_fd, from.name, &s, AT_SYMLINK_NOFOLLOW) < 0)
         return false;
-    if (!S_ISDIR(s.st_mode))
-        return walk_copy_file(from, to, yield) && unlinkat(from.dir_fd, from.name, 0) == 0;
-    errno = EBUSY;
-    is_ok = !file_is_mount_point(from.dir_fd, from.name) &&
-            (mkdirat(to.dir_fd, to.name, S_IRWXU) == 0 ? rights_clone(from, to) : errno == EEXIST) &&
-            (m.to_fd = walk_open_dir(to.dir_fd, to.name)) >= 0 && walk_each(from.dir_fd, from.name, move_entry, &m) &&
-            fsync(m.to_fd) == 0 && unlinkat(from.dir_fd, from.name, AT_REMOVEDIR) == 0;
-    walk_close(m.to_fd);
-    return is_ok;
+    if (S_ISDIR(s.st_mode))
+        return move_dir_by_entries(from, to, yield);
+    return walk_copy_file(from, to, yield) && unlinkat(from.dir_fd, from.name, 0) == 0;
 }
 
 /* ---- removing ---- */
@@ -378,36 +419,42 @@ static bool append_name(struct scanner *w, const char *name, bool finds_hidden)
 
 static bool scan_dir(struct scanner *w, struct manifest_entry *e, int parent_fd, const char *name, const struct stat *s);
 
-/* What cannot be read, or has just been removed, is not intact. That must not keep an update from replacing it. */
+/* w->path is that of the entry. What cannot be read, or has just been removed, is not intact. An update must still be able to replace it. */
+static bool scan_path(struct scanner *w, int dir_fd, const char *name, mode_t type, bool is_hidden)
+{
+    struct manifest_entry *e = manifest_find(w->manifest, buf_text(&w->path));
+    struct stat s;
+
+    if (!e || e->found.mode) { /* it is foreign, or exists under both names */
+        if (w->scan->removes_foreign)
+            return walk_remove(dir_fd, name, w->yield);
+        if (!w->scan->foreign_count++)
+            buf_append_slice(&w->scan->first_foreign, buf_slice(&w->path));
+        return true;
+    }
+    if (w->scan->skips_files && !may_be_dir(type)) {
+        e->is_hidden |= is_hidden;
+        e->found.mode = type;
+        return true;
+    }
+    if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) < 0)
+        return errno == EACCES || errno == ENOENT;
+    e->is_hidden |= is_hidden;
+    compare_entry(w, e, dir_fd, name, &s);
+    buf_append_byte(&w->path, '/');
+    return !S_ISDIR(s.st_mode) || scan_dir(w, e, dir_fd, name, &s) || errno == EACCES || errno == ENOENT;
+}
+
 static bool scan_entry(void *arg, int dir_fd, const char *name, mode_t type)
 {
     struct scanner *w = arg;
     size_t dir_len = buf_len(&w->path);
-    struct manifest_entry *e;
-    struct stat s;
-    bool is_ok = true, is_hidden = append_name(w, name, w->scan->finds_hidden);
+    bool is_ok, is_hidden;
 
     loop_yield_if_due(w->yield);
     w->scan->found_count++;
-    e = manifest_find(w->manifest, buf_text(&w->path));
-    if (e && e->found.mode) /* it exists under both names */
-        e = NULL;
-    if (!e && w->scan->removes_foreign) {
-        is_ok = walk_remove(dir_fd, name, w->yield);
-    } else if (!e) {
-        if (!w->scan->foreign_count++)
-            buf_append_slice(&w->scan->first_foreign, buf_slice(&w->path));
-    } else if (w->scan->skips_files && !may_be_dir(type)) {
-        e->is_hidden |= is_hidden;
-        e->found.mode = type;
-    } else if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0) {
-        e->is_hidden |= is_hidden;
-        compare_entry(w, e, dir_fd, name, &s);
-        buf_append_byte(&w->path, '/');
-        is_ok = !S_ISDIR(s.st_mode) || scan_dir(w, e, dir_fd, name, &s) || errno == EACCES || errno == ENOENT;
-    } else {
-        is_ok = errno == EACCES || errno == ENOENT;
-    }
+    is_hidden = append_name(w, name, w->scan->finds_hidden);
+    is_ok = scan_path(w, dir_fd, name, type, is_hidden);
     w->path.end = w->path.start + dir_len;
     return is_ok;
 }
@@ -417,14 +464,14 @@ static bool scan_listed(struct scanner *w, const struct manifest_entry *dir, int
 {
     const struct manifest_entry *end = w->manifest->entries + w->manifest->count;
     size_t len = strlen(dir->path);
-    int fd = walk_open_dir(parent_fd, name);
-    bool is_ok = fd >= 0;
+    CLEANUP(close_cleanup) int fd = walk_open_dir(parent_fd, name);
 
-    for (const struct manifest_entry *e = dir + 1; is_ok && e < end && strncmp(e->path, dir->path, len) == 0; e++)
-        if (e->path[len] == '/' && !strchr(e->path + len + 1, '/'))
-            is_ok = scan_entry(w, fd, e->path + len + 1, e->mode & S_IFMT);
-    walk_close(fd);
-    return is_ok;
+    if (fd < 0)
+        return false;
+    for (const struct manifest_entry *e = dir + 1; e < end && strncmp(e->path, dir->path, len) == 0; e++)
+        if (e->path[len] == '/' && !strchr(e->path + len + 1, '/') && !scan_entry(w, fd, e->path + len + 1, e->mode & S_IFMT))
+            return false;
+    return true;
 }
 
 /* A change time is recorded only if the next change must get another one: it is in the past, and finer than seconds. */
