@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
+
 static const char *name_manifest(const char *name, char ret_name[NAME_MAX])
 {
     snprintf(ret_name, NAME_MAX, "%s.manifest", name);
@@ -94,10 +96,10 @@ static void cursor_move(struct cursor *c, const char *path)
     c->path = path;
 }
 
+/* Leaves root_fd open. */
 static void cursor_close(struct cursor *c)
 {
     walk_close(c->dir_fd);
-    walk_close(c->root_fd);
 }
 
 /*
@@ -128,7 +130,8 @@ static bool rename_entry(struct manifest_entry *e, const struct cursor *from, co
 /* Returns the number of renames. errno is the last error, or 0. */
 static size_t rename_all(struct mirror *m, const char *name, struct manifest *list, bool hides)
 {
-    struct cursor c = {.root_fd = walk_open_dir(m->state_fd, name), .dir_fd = -1};
+    CLEANUP(close_cleanup) int root_fd = walk_open_dir(m->state_fd, name);
+    CLEANUP(cursor_close) struct cursor c = {.root_fd = root_fd, .dir_fd = -1};
     size_t count = 0;
     int error = 0;
 
@@ -143,7 +146,6 @@ static size_t rename_all(struct mirror *m, const char *name, struct manifest *li
             error = errno;
         loop_yield_if_due(&m->yield);
     }
-    cursor_close(&c);
     errno = error;
     return count;
 }
@@ -163,7 +165,7 @@ bool kept_tree_reveal(struct mirror *m, const char *name, struct manifest *list,
 void kept_tree_hide_all(struct mirror *m)
 {
     static const char *const names[] = {MIRROR_PREVIOUS, MIRROR_SOURCE, MIRROR_PROVEN};
-    struct manifest list;
+    CLEANUP(manifest_fini) struct manifest list = {0};
     struct error ignored;
 
     manifest_init(&list);
@@ -173,7 +175,6 @@ void kept_tree_hide_all(struct mirror *m)
         else if (kept_tree_hide(m, names[i], &list))
             (void)!kept_tree_save(m, names[i], &list, &ignored);
     }
-    manifest_fini(&list);
 }
 
 /* ---- reusing entries ---- */
@@ -204,7 +205,7 @@ static void exclude_parents_of_removed(struct manifest *plan, const struct manif
 void kept_tree_plan(struct mirror *m, const char *name, const struct manifest *old, struct manifest *plan)
 {
     struct scan s = {.skips_contents = true};
-    struct manifest list;
+    CLEANUP(manifest_fini) struct manifest list = {0};
 
     manifest_init(&list);
     if (kept_tree_load(m, name, &s, &list) && s.foreign_count)
@@ -220,30 +221,38 @@ void kept_tree_plan(struct mirror *m, const char *name, const struct manifest *o
         else
             exclude_parent(plan, e->path);
     }
-    manifest_fini(&list);
 }
 
-bool kept_tree_take(struct mirror *m, const char *name, struct manifest *plan, int build_fd)
+static bool move_reused(struct mirror *m, const char *name, struct manifest *plan, int build_fd)
 {
-    struct cursor from = {.root_fd = walk_open_dir(m->state_fd, name), .dir_fd = -1}, to = {.root_fd = build_fd, .dir_fd = -1};
-    struct error ignored;
-    bool is_ok = kept_tree_save(m, name, NULL, &ignored) == ST_OK;
+    CLEANUP(close_cleanup) int root_fd = walk_open_dir(m->state_fd, name);
+    CLEANUP(cursor_close) struct cursor from = {.root_fd = root_fd, .dir_fd = -1}, to = {.root_fd = build_fd, .dir_fd = -1};
 
-    for (struct manifest_entry *e = plan->entries; is_ok && e < plan->entries + plan->count; e++) {
+    for (struct manifest_entry *e = plan->entries; e < plan->entries + plan->count; e++) {
         if (!e->is_reused || manifest_find_parent(plan, e->path)->is_reused)
             continue;
         cursor_move(&from, e->path);
         cursor_move(&to, e->path);
-        is_ok = rename_entry(e, &from, &to, false);
+        if (!rename_entry(e, &from, &to, false))
+            return false;
         loop_yield_if_due(&m->yield);
     }
-    cursor_close(&from);
-    walk_close(to.dir_fd);
+    return true;
+}
+
+bool kept_tree_take(struct mirror *m, const char *name, struct manifest *plan, int build_fd)
+{
+    struct error ignored;
+
+    if (kept_tree_save(m, name, NULL, &ignored) != ST_OK || !move_reused(m, name, plan, build_fd))
+        return false;
     for (size_t i = 0; i < plan->count; i++)
         if (plan->entries[i].is_hidden)
             exclude_parent(plan, plan->entries[i].path);
-    is_ok = is_ok && kept_tree_reveal(m, MIRROR_BUILD, plan, false);
+    if (!kept_tree_reveal(m, MIRROR_BUILD, plan, false))
+        return false;
     for (size_t i = 0; i < plan->count; i++)
-        is_ok = is_ok && !plan->entries[i].is_hidden && plan->entries[i].identity.inode;
-    return is_ok;
+        if (plan->entries[i].is_hidden || !plan->entries[i].identity.inode)
+            return false;
+    return true;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/state/local_edits.h"
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 
 #define POLL_NS_PER_ENTRY (10 * NS_PER_MS) /* more than a thousand times what a scan takes */
@@ -13,7 +14,11 @@ static void schedule(struct local_edits *w, size_t entry_count)
 {
     int64_t delay_ns = (int64_t)entry_count * POLL_NS_PER_ENTRY;
 
-    w->due_ns = clock_monotonic_ns() + (delay_ns < POLL_MIN_NS ? POLL_MIN_NS : delay_ns > POLL_MAX_NS ? POLL_MAX_NS : delay_ns);
+    if (delay_ns < POLL_MIN_NS)
+        delay_ns = POLL_MIN_NS;
+    if (delay_ns > POLL_MAX_NS)
+        delay_ns = POLL_MAX_NS;
+    w->due_ns = clock_monotonic_ns() + delay_ns;
 }
 
 void local_edits_reset(struct local_edits *w, const struct mirror *m)
@@ -48,7 +53,7 @@ static void list_paths(const struct mirror *m, struct scan *s, struct buf *out)
 
 bool local_edits_poll(struct local_edits *w, struct mirror *m)
 {
-    struct scan s = {0};
+    CLEANUP(scan_fini) struct scan s = {0};
     struct buf paths = {0};
     struct error ignored;
     bool is_changed;
@@ -59,6 +64,5 @@ bool local_edits_poll(struct local_edits *w, struct mirror *m)
     is_changed = !slice_equal(buf_slice(&paths), buf_slice(&w->paths));
     buf_fini(&w->paths);
     w->paths = paths;
-    scan_fini(&s);
     return is_changed;
 }

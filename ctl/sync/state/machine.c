@@ -35,7 +35,10 @@ struct machine machine_next(struct machine m, bool has_succeeded)
         m.phase = has_succeeded ? PHASE_REVERTING : m.phase;
         break;
     case PHASE_SWITCHING:
-        m.phase = !has_succeeded ? PHASE_REVERTING : m.is_final ? PHASE_COMMITTING : PHASE_RELOADING;
+        if (has_succeeded)
+            m.phase = m.is_final ? PHASE_COMMITTING : PHASE_RELOADING;
+        else
+            m.phase = PHASE_REVERTING;
         break;
     case PHASE_RELOADING:
         m.phase = has_succeeded ? PHASE_COMMITTING : PHASE_REVERTING;

@@ -72,19 +72,18 @@ enum status mirror_write(struct mirror *m, const char *name, struct slice bytes,
 
 bool mirror_read_manifest(int dir_fd, const char *name, struct manifest *ret_manifest)
 {
-    int fd = walk_open_file(dir_fd, name);
-    struct buf bytes = {0};
+    CLEANUP(close_cleanup) int fd = walk_open_file(dir_fd, name);
+    CLEANUP(buf_fini) struct buf bytes = {0};
     ssize_t n;
 
     if (fd < 0)
         return errno == ENOENT;
     while ((n = read(fd, buf_reserve(&bytes, READ_BYTES), READ_BYTES)) > 0)
         buf_commit(&bytes, (size_t)n);
-    if (n == 0)
-        manifest_decode(ret_manifest, buf_slice(&bytes));
-    walk_close(fd);
-    buf_fini(&bytes);
-    return n == 0;
+    if (n < 0)
+        return false;
+    manifest_decode(ret_manifest, buf_slice(&bytes));
+    return true;
 }
 
 enum status mirror_load(struct mirror *m, const char *name, struct manifest *ret_manifest, struct error *ret_error)
@@ -95,14 +94,12 @@ enum status mirror_load(struct mirror *m, const char *name, struct manifest *ret
 
 static enum status save(struct mirror *m, const char *name, const struct manifest *manifest, bool flushes, struct error *ret_error)
 {
-    struct buf bytes = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf bytes = {0};
 
     manifest_encode(manifest, &bytes);
     if (!write_file(m, PARTIAL, buf_slice(&bytes), flushes) || renameat(m->state_fd, PARTIAL, m->state_fd, name) < 0)
-        st = mirror_fail(m, "write", name, ret_error);
-    buf_fini(&bytes);
-    return st;
+        return mirror_fail(m, "write", name, ret_error);
+    return ST_OK;
 }
 
 enum status mirror_save(struct mirror *m, const char *name, const struct manifest *manifest, struct error *ret_error)
@@ -142,10 +139,9 @@ static enum status store_phase(struct mirror *m, struct error *ret_error)
 enum status mirror_store(struct mirror *m, struct error *ret_error)
 {
     bool is_new_phase = m->machine.phase != m->stored.phase;
-    enum status st = is_new_phase ? store_phase(m, ret_error) : ST_OK;
 
-    if (st != ST_OK)
-        return st;
+    if (is_new_phase)
+        RETURN_IF_ERROR(store_phase(m, ret_error));
     m->stored.phase = m->machine.phase;
     if (m->machine.needs_reload && !m->stored.needs_reload && !write_file(m, RELOAD, slice_of(NULL, 0), false))
         return mirror_fail(m, "write", RELOAD, ret_error);
@@ -155,6 +151,16 @@ enum status mirror_store(struct mirror *m, struct error *ret_error)
     return (is_new_phase || m->machine.phase != PHASE_IDLE) && fsync(m->state_fd) < 0 ? mirror_fail(m, "flush", "", ret_error) : ST_OK;
 }
 
+static enum status load_next(struct mirror *m, const char *name, struct error *ret_error)
+{
+    RETURN_IF_ERROR(mirror_load(m, name, &m->next, ret_error));
+    if (!m->next.count || m->next.layout == LAYOUT_UNKNOWN)
+        return error_set(ret_error, ST_IO, "%s/%s is corrupt; move the state directory away, and run sync with --force",
+                         buf_text(&m->state_path), name);
+    return ST_OK;
+}
+
+/* Sets the phase even after a failure, so that an unfinished switch is not taken for idle. */
 enum status mirror_load_machine(struct mirror *m, struct error *ret_error)
 {
     enum install_phase phase = PHASE_COMMITTING;
@@ -162,10 +168,7 @@ enum status mirror_load_machine(struct mirror *m, struct error *ret_error)
 
     while (phase != PHASE_IDLE && !walk_exists(m->state_fd, phase_files[phase]))
         phase--;
-    st = phase == PHASE_IDLE ? ST_OK : mirror_load(m, phase_files[phase], &m->next, ret_error);
-    if (st == ST_OK && phase != PHASE_IDLE && (!m->next.count || m->next.layout == LAYOUT_UNKNOWN))
-        st = error_set(ret_error, ST_IO, "%s/%s is corrupt; move the state directory away, and run sync with --force",
-                       buf_text(&m->state_path), phase_files[phase]);
+    st = phase == PHASE_IDLE ? ST_OK : load_next(m, phase_files[phase], ret_error);
     m->stored = (struct machine){.phase = phase, .needs_reload = walk_exists(m->state_fd, RELOAD), .was_empty = m->next.was_empty};
     m->machine = machine_recover(m->stored);
     return st;
@@ -181,25 +184,22 @@ void mirror_number_name(const char *name, uint32_t number, struct buf *ret_name)
 
 uint32_t mirror_find_unused(struct mirror *m, const char *name, uint32_t number)
 {
-    struct buf numbered = {0};
+    CLEANUP(buf_fini) struct buf numbered = {0};
 
     do
         mirror_number_name(name, number++, &numbered);
     while (walk_exists(m->state_fd, buf_text(&numbered)));
-    buf_fini(&numbered);
     return number - 1;
 }
 
 enum status mirror_keep(struct mirror *m, const char *from, const char *to, struct error *ret_error)
 {
-    struct buf name = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf name = {0};
 
     mirror_number_name(to, mirror_find_unused(m, to, 1), &name);
     if (!walk_move((struct place){m->state_fd, from}, (struct place){m->state_fd, buf_text(&name)}, &m->yield))
-        st = mirror_fail(m, "rename", from, ret_error);
-    buf_fini(&name);
-    return st;
+        return mirror_fail(m, "rename", from, ret_error);
+    return ST_OK;
 }
 
 enum status mirror_discard(struct mirror *m, const char *name, struct error *ret_error)
@@ -209,9 +209,8 @@ enum status mirror_discard(struct mirror *m, const char *name, struct error *ret
 
 enum status mirror_replace(struct mirror *m, const char *from, const char *to, struct error *ret_error)
 {
-    enum status st = mirror_discard(m, to, ret_error);
-
-    return st == ST_OK ? mirror_keep(m, from, to, ret_error) : st;
+    RETURN_IF_ERROR(mirror_discard(m, to, ret_error));
+    return mirror_keep(m, from, to, ret_error);
 }
 
 static bool is_trash(const char *name)

@@ -6,6 +6,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/log.h"
 #include "ctl/sync/state/mirror_internal.h"
@@ -45,36 +46,38 @@ static enum status lock_state(struct mirror *m, struct error *ret_error)
 }
 
 /* If the manifest is missing or corrupt, the one in memory takes its place. Without one, all of DIR is foreign, and nothing is lost. */
+static enum status lock_and_load_state(struct mirror *m, struct error *ret_error)
+{
+    RETURN_IF_ERROR(lock_state(m, ret_error));
+    RETURN_IF_ERROR(mirror_load(m, MIRROR_MANIFEST, &m->next, ret_error));
+    if (m->next.count)
+        manifest_swap(&m->current, &m->next);
+    else if (m->current.count)
+        RETURN_IF_ERROR(mirror_save(m, MIRROR_MANIFEST, &m->current, ret_error));
+    RETURN_IF_ERROR(mirror_upgrade(m, ret_error));
+    return mirror_load_machine(m, ret_error);
+}
+
+static void close_state(struct mirror *m)
+{
+    walk_close(fd_take(&m->state_fd));
+}
+
 static enum status open_state(struct mirror *m, struct error *ret_error)
 {
-    enum status st = lock_state(m, ret_error);
+    enum status st = lock_and_load_state(m, ret_error);
 
-    if (st == ST_OK)
-        st = mirror_load(m, MIRROR_MANIFEST, &m->next, ret_error);
-    if (st == ST_OK && m->next.count)
-        manifest_swap(&m->current, &m->next);
-    else if (st == ST_OK && m->current.count)
-        st = mirror_save(m, MIRROR_MANIFEST, &m->current, ret_error);
-    if (st == ST_OK)
-        st = mirror_upgrade(m, ret_error);
-    if (st == ST_OK)
-        st = mirror_load_machine(m, ret_error);
-    if (st != ST_OK) {
-        walk_close(m->state_fd);
-        m->state_fd = -1;
-    }
+    if (st != ST_OK)
+        close_state(m);
     return st;
 }
 
 enum status mirror_reopen(struct mirror *m, struct error *ret_error)
 {
-    enum status st = mirror_locate(m, ret_error);
-
-    if (st != ST_OK ||
-        (mirror_choose_state_path(m, buf_len(&m->state_parent) > 0) && mirror_is_own_state(m, AT_FDCWD, buf_text(&m->state_path))))
-        return st;
-    walk_close(m->state_fd);
-    m->state_fd = -1;
+    RETURN_IF_ERROR(mirror_locate(m, ret_error));
+    if (mirror_choose_state_path(m, buf_len(&m->state_parent) > 0) && mirror_is_own_state(m, AT_FDCWD, buf_text(&m->state_path)))
+        return ST_OK;
+    close_state(m);
     return open_state(m, ret_error);
 }
 
@@ -122,37 +125,34 @@ static enum status claim_partial(const char *path, struct error *ret_error)
 
     if ((mkdir(path, S_IRWXU) < 0 && errno != EEXIST) || lstat(path, &s) < 0)
         return error_set(ret_error, ST_IO, "cannot create %s: %s", path, strerror(errno));
-    return S_ISDIR(s.st_mode) && s.st_uid == geteuid()
-               ? ST_OK
-               : error_set(ret_error, ST_IO, "%s was not created by this sync; remove it, or choose another --state-dir", path);
+    if (S_ISDIR(s.st_mode) && s.st_uid == geteuid())
+        return ST_OK;
+    return error_set(ret_error, ST_IO, "%s was not created by this sync; remove it, or choose another --state-dir", path);
 }
 
 /* When --state-dir is added, the state directory moves there. It gets its name last, so an interrupted move continues at the next start. */
 static enum status move_state(struct mirror *m, struct error *ret_error)
 {
-    struct buf to = {0}, partial = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf to = {0}, partial = {0};
 
     buf_append_text(&to, buf_text(&m->state_path));
     buf_printf(&partial, "%s/.partial.%s", buf_text(&m->state_parent), strrchr(buf_text(&to), '/') + 1);
-    if (mirror_choose_state_path(m, false) && (st = lock_state(m, ret_error)) == ST_OK &&
-        (st = claim_partial(buf_text(&partial), ret_error)) == ST_OK &&
-        !walk_move((struct place){AT_FDCWD, buf_text(&m->state_path)}, (struct place){AT_FDCWD, buf_text(&partial)}, &m->yield))
-        st = error_set(ret_error, ST_IO, "cannot move %s to --state-dir: %s", buf_text(&m->state_path), strerror(errno));
-    if (st == ST_OK && rename(buf_text(&partial), buf_text(&to)) < 0 && errno != ENOENT)
-        st = error_set(ret_error, ST_IO, "cannot create %s: %s", buf_text(&to), strerror(errno));
-    walk_close(m->state_fd);
-    m->state_fd = -1;
-    buf_fini(&to);
-    buf_fini(&partial);
-    return st;
+    if (mirror_choose_state_path(m, false)) {
+        RETURN_IF_ERROR(lock_state(m, ret_error));
+        RETURN_IF_ERROR(claim_partial(buf_text(&partial), ret_error));
+        if (!walk_move((struct place){AT_FDCWD, buf_text(&m->state_path)}, (struct place){AT_FDCWD, buf_text(&partial)}, &m->yield))
+            return error_set(ret_error, ST_IO, "cannot move %s to --state-dir: %s", buf_text(&m->state_path), strerror(errno));
+    }
+    if (rename(buf_text(&partial), buf_text(&to)) < 0 && errno != ENOENT)
+        return error_set(ret_error, ST_IO, "cannot create %s: %s", buf_text(&to), strerror(errno));
+    close_state(m); /* after a failure, mirror_close does it */
+    return ST_OK;
 }
 
 enum status mirror_open(struct mirror *m, const struct mirror_options *options, struct error *ret_error)
 {
     bool is_apart = *options->state_dir;
     char cwd[PATH_MAX];
-    enum status st;
 
     *m = (struct mirror){.options = *options, .state_fd = -1};
     manifest_init(&m->current);
@@ -165,21 +165,16 @@ enum status mirror_open(struct mirror *m, const struct mirror_options *options, 
     buf_append_text(&m->given, options->target);
     while (buf_len(&m->given) > 1 && m->given.data[m->given.end - 1] == '/')
         m->given.end--;
-    st = is_apart ? mirror_locate_apart(m, ret_error) : mirror_locate(m, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(is_apart ? mirror_locate_apart(m, ret_error) : mirror_locate(m, ret_error));
     find_layout(m);
     fall_back_to_in_place(m);
     if (m->layout == LAYOUT_EXCHANGE)
-        st = mirror_check_exchange(m, ret_error);
-    if (st == ST_OK && is_apart && !mirror_choose_state_path(m, true))
-        st = move_state(m, ret_error);
-    if (st == ST_OK && !mirror_choose_state_path(m, is_apart))
-        st = refuse_foreign(m, ret_error); /* leaves no state directory beside a target that is refused */
-    if (st == ST_OK)
-        st = open_state(m, ret_error);
-    if (st != ST_OK)
-        return st;
+        RETURN_IF_ERROR(mirror_check_exchange(m, ret_error));
+    if (is_apart && !mirror_choose_state_path(m, true))
+        RETURN_IF_ERROR(move_state(m, ret_error));
+    if (!mirror_choose_state_path(m, is_apart))
+        RETURN_IF_ERROR(refuse_foreign(m, ret_error)); /* leaves no state directory beside a target that is refused */
+    RETURN_IF_ERROR(open_state(m, ret_error));
     find_layout(m);
     return m->current.count || machine_step(m->machine) != STEP_NONE ? ST_OK : refuse_foreign(m, ret_error);
 }

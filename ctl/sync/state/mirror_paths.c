@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "ctl/sync/state/mirror_internal.h"
 
@@ -54,8 +55,10 @@ enum state_place { STATE_BESIDE, STATE_BESIDE_BY_PATH, STATE_INSIDE_BY_PATH };
 /* With is_apart, --state-dir takes the place of the parent. Syncs that share DIR have different PATHs. Returns whether `out` exists. */
 static bool name_state(struct mirror *m, enum state_place place, bool is_apart, struct buf *out)
 {
-    struct buf *parent = is_apart ? &m->state_parent : place == STATE_INSIDE_BY_PATH ? &m->path : &m->parent;
+    struct buf *parent = place == STATE_INSIDE_BY_PATH ? &m->path : &m->parent;
 
+    if (is_apart)
+        parent = &m->state_parent;
     buf_clear(out);
     buf_printf(out, "%s/", buf_len(parent) > 1 ? buf_text(parent) : "");
     if (place == STATE_INSIDE_BY_PATH)
@@ -69,32 +72,26 @@ static bool name_state(struct mirror *m, enum state_place place, bool is_apart, 
 
 static bool has_state_beside(struct mirror *m, bool is_apart)
 {
-    struct buf path = {0};
-    bool exists = name_state(m, STATE_BESIDE, is_apart, &path) || name_state(m, STATE_BESIDE_BY_PATH, is_apart, &path);
+    CLEANUP(buf_fini) struct buf path = {0};
 
-    buf_fini(&path);
-    return exists;
+    return name_state(m, STATE_BESIDE, is_apart, &path) || name_state(m, STATE_BESIDE_BY_PATH, is_apart, &path);
 }
 
 /* Resolves the symbolic links above the target. */
 static enum status set_target(struct mirror *m, const char *target, struct error *ret_error)
 {
     const char *name = strrchr(target, '/') + 1;
+    CLEANUP(buf_fini) struct buf given_parent = {0};
     char parent[PATH_MAX];
 
     if (!*name || strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "\"%s\": sync keeps its state beside DIR, so give its name, such as /etc/app",
                          m->options.target);
     buf_clear(&m->name);
-    buf_append(&m->name, target, (size_t)(name - target));
-    if (!realpath(buf_text(&m->name), parent)) {
-        error_set(ret_error, ST_IO, "cannot open %s, the parent of DIR: %s", buf_text(&m->name), strerror(errno));
-        parent[0] = 0;
-    }
-    buf_clear(&m->name);
     buf_append_text(&m->name, name);
-    if (!parent[0])
-        return ST_IO;
+    buf_append(&given_parent, target, (size_t)(name - target));
+    if (!realpath(buf_text(&given_parent), parent))
+        return error_set(ret_error, ST_IO, "cannot open %s, the parent of DIR: %s", buf_text(&given_parent), strerror(errno));
     buf_clear(&m->parent);
     buf_append_text(&m->parent, parent);
     buf_clear(&m->path);
@@ -113,10 +110,20 @@ enum status mirror_locate(struct mirror *m, struct error *ret_error)
     char path[PATH_MAX];
     struct stat s;
 
-    if (!m->options.is_in_place || stat(given, &s) < 0 || !S_ISDIR(s.st_mode) ||
-        (st == ST_OK && (has_state_beside(m, false) || (buf_len(&m->state_parent) && has_state_beside(m, true)))))
+    if (!m->options.is_in_place || stat(given, &s) < 0 || !S_ISDIR(s.st_mode))
         return st;
+    if (st == ST_OK && (has_state_beside(m, false) || (buf_len(&m->state_parent) && has_state_beside(m, true))))
+        return ST_OK;
     return realpath(given, path) ? set_target(m, path, ret_error) : st;
+}
+
+static enum status locate_outside(struct mirror *m, struct error *ret_error)
+{
+    RETURN_IF_ERROR(mirror_locate(m, ret_error));
+    if (is_below(&m->state_parent, &m->path))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--state-dir %s is inside %s; choose a directory outside it",
+                         buf_text(&m->state_parent), buf_text(&m->path));
+    return ST_OK;
 }
 
 enum status mirror_locate_apart(struct mirror *m, struct error *ret_error)
@@ -129,10 +136,7 @@ enum status mirror_locate_apart(struct mirror *m, struct error *ret_error)
     if ((!is_new && errno != EEXIST) || !realpath(given, path))
         return error_set(ret_error, ST_IO, "--state-dir: cannot create %s: %s", given, strerror(errno));
     buf_append_text(&m->state_parent, path);
-    st = mirror_locate(m, ret_error);
-    if (st == ST_OK && is_below(&m->state_parent, &m->path))
-        st =
-            error_set(ret_error, ST_NOT_UNDERSTOOD, "--state-dir %s is inside %s; choose a directory outside it", path, buf_text(&m->path));
+    st = locate_outside(m, ret_error);
     if (st != ST_OK && is_new)
         rmdir(given);
     return st;
@@ -140,15 +144,11 @@ enum status mirror_locate_apart(struct mirror *m, struct error *ret_error)
 
 static bool has_same_prefix(struct mirror *m)
 {
-    int fd = walk_open_dir(AT_FDCWD, buf_text(&m->state_path));
-    struct manifest found;
-    bool is_same;
+    CLEANUP(close_cleanup) int fd = walk_open_dir(AT_FDCWD, buf_text(&m->state_path));
+    CLEANUP(manifest_fini) struct manifest found = {0};
 
     manifest_init(&found);
-    is_same = fd >= 0 && mirror_read_manifest(fd, MIRROR_MANIFEST, &found) && slice_equal(found.prefix, m->options.prefix);
-    manifest_fini(&found);
-    walk_close(fd);
-    return is_same;
+    return fd >= 0 && mirror_read_manifest(fd, MIRROR_MANIFEST, &found) && slice_equal(found.prefix, m->options.prefix);
 }
 
 /* Returns false only if both exist, and a rename cannot lead from one into the other. */

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 
+#include "common/cleanup.h"
 #include "ctl/sync/state/mirror_internal.h"
 
 enum status mirror_compare(struct mirror *m, struct scan *s, struct error *ret_error)
@@ -30,14 +31,13 @@ enum status mirror_compare(struct mirror *m, struct scan *s, struct error *ret_e
 
 enum status mirror_scan(struct mirror *m, struct error *ret_error)
 {
-    struct scan s = {0};
-    enum status st = mirror_compare(m, &s, ret_error);
+    CLEANUP(scan_fini) struct scan s = {0};
 
-    if (st == ST_OK && s.foreign_count && m->layout == LAYOUT_EXCHANGE && !m->options.is_forced)
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "%s/%.300s was not created by raftctl sync; move it away, pass --in-place to leave it there, or pass --force to "
-                       "replace the contents of the directory",
-                       buf_text(&m->path), buf_text(&s.first_foreign));
-    scan_fini(&s);
-    return st;
+    RETURN_IF_ERROR(mirror_compare(m, &s, ret_error));
+    if (s.foreign_count && m->layout == LAYOUT_EXCHANGE && !m->options.is_forced)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%s/%.300s was not created by raftctl sync; move it away, pass --in-place to leave it there, or pass --force to "
+                         "replace the contents of the directory",
+                         buf_text(&m->path), buf_text(&s.first_foreign));
+    return ST_OK;
 }

@@ -20,11 +20,10 @@ static size_t count_differences(struct mirror *m, struct manifest *manifest)
 /* After a crash around an exchange, the manifest that matches DIR better is the valid one. */
 static enum status recover_old_switch(struct mirror *m, struct error *ret_error)
 {
-    enum status st = mirror_load(m, NEXT_OF_0_3, &m->next, ret_error);
-    size_t differences = count_differences(m, &m->next);
+    size_t differences;
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(mirror_load(m, NEXT_OF_0_3, &m->next, ret_error));
+    differences = count_differences(m, &m->next);
     if (differences && differences >= count_differences(m, &m->current))
         return mirror_discard(m, NEXT_OF_0_3, ret_error);
     manifest_swap(&m->current, &m->next);
@@ -33,32 +32,40 @@ static enum status recover_old_switch(struct mirror *m, struct error *ret_error)
 
 static bool build_has_links_into_dir(struct mirror *m)
 {
-    int fd = walk_open_dir(m->state_fd, MIRROR_BUILD);
-    bool has_links = false;
+    CLEANUP(close_cleanup) int fd = walk_open_dir(m->state_fd, MIRROR_BUILD);
     struct stat s;
 
-    for (size_t i = 1; fd >= 0 && i < m->current.count && !has_links; i++) {
+    for (size_t i = 1; fd >= 0 && i < m->current.count; i++) {
         const struct manifest_entry *e = &m->current.entries[i];
-        has_links = fstatat(fd, e->path, &s, AT_SYMLINK_NOFOLLOW) == 0 && s.st_ino == e->identity.inode;
+        if (fstatat(fd, e->path, &s, AT_SYMLINK_NOFOLLOW) == 0 && s.st_ino == e->identity.inode)
+            return true;
     }
-    walk_close(fd);
-    return has_links;
+    return false;
 }
 
-/* Drops the old versions, which have hard links into DIR. After a crash in the first reload, build/ holds the original files instead. */
-static enum status take_over(struct mirror *m, struct error *ret_error)
+/* The old versions have hard links into DIR. After a crash in the first reload, build/ holds the original files instead. */
+static enum status drop_old_versions(struct mirror *m, struct error *ret_error)
 {
     bool may_be_original = walk_exists(m->state_fd, MIRROR_BUILD) && !walk_exists(m->state_fd, MIRROR_PREVIOUS) &&
                            !walk_exists(m->state_fd, MIRROR_ORIGINAL) && !build_has_links_into_dir(m);
-    enum status st =
-        may_be_original ? mirror_keep(m, MIRROR_BUILD, MIRROR_ORIGINAL, ret_error) : mirror_discard(m, MIRROR_BUILD, ret_error);
-    struct error ignored;
 
-    if (st == ST_OK)
-        st = mirror_discard(m, MIRROR_PREVIOUS, ret_error);
+    if (may_be_original)
+        RETURN_IF_ERROR(mirror_keep(m, MIRROR_BUILD, MIRROR_ORIGINAL, ret_error));
+    else
+        RETURN_IF_ERROR(mirror_discard(m, MIRROR_BUILD, ret_error));
+    return mirror_discard(m, MIRROR_PREVIOUS, ret_error);
+}
+
+static enum status take_over(struct mirror *m, struct error *ret_error)
+{
+    struct error ignored;
+    enum status st;
+
+    st = drop_old_versions(m, ret_error);
     (void)!mirror_tidy(m, &ignored); /* the next call reports it */
     m->current.layout = LAYOUT_EXCHANGE;
-    return st == ST_OK ? mirror_save(m, MIRROR_MANIFEST, &m->current, ret_error) : st;
+    RETURN_IF_ERROR(st);
+    return mirror_save(m, MIRROR_MANIFEST, &m->current, ret_error);
 }
 
 enum status mirror_upgrade(struct mirror *m, struct error *ret_error)

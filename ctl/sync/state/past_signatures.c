@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/log.h"
 #include "common/text_file.h"
 #include "ctl/tree/signature.h"
@@ -16,9 +17,9 @@
 
 Raftfs__SyncSignatures *past_signatures_load(struct mirror *m, struct arena *arena)
 {
-    int fd = walk_open_file(m->state_fd, RAN);
+    CLEANUP(close_cleanup) int fd = walk_open_file(m->state_fd, RAN);
     Raftfs__SyncSignatures *ran = NULL;
-    struct buf bytes = {0};
+    CLEANUP(buf_fini) struct buf bytes = {0};
 
     if (fd >= 0 && text_file_read(fd, RAN_BYTES_MAX, &bytes))
         ran = raftfs__sync_signatures__unpack(&arena->allocator, buf_len(&bytes), buf_slice(&bytes).data);
@@ -26,21 +27,18 @@ Raftfs__SyncSignatures *past_signatures_load(struct mirror *m, struct arena *are
         ran = arena_alloc(arena, sizeof *ran);
         raftfs__sync_signatures__init(ran);
     }
-    walk_close(fd);
-    buf_fini(&bytes);
     return ran;
 }
 
 static void save(struct mirror *m, const Raftfs__SyncSignatures *ran)
 {
-    struct buf bytes = {0};
+    CLEANUP(buf_fini) struct buf bytes = {0};
     struct error error;
 
     buf_commit(&bytes, raftfs__sync_signatures__pack(ran, buf_reserve(&bytes, raftfs__sync_signatures__get_packed_size(ran))));
     if (mirror_write(m, RAN, buf_slice(&bytes), &error) != ST_OK)
         log_warning("sync.signature_lost",
                     "cannot return to this version once its signature expires; free space, and send SIGHUP why=\"%s\"", error.text);
-    buf_fini(&bytes);
 }
 
 void past_signatures_add(struct mirror *m, struct slice file, int64_t verified_s, bool is_proven)
@@ -49,7 +47,7 @@ void past_signatures_add(struct mirror *m, struct slice file, int64_t verified_s
     Raftfs__SyncSignatures next = RAFTFS__SYNC_SIGNATURES__INIT;
     const Raftfs__SyncSignatures *old;
     bool has_proven = is_proven, is_unchanged = false;
-    struct arena arena;
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
     old = past_signatures_load(m, &arena);
@@ -72,5 +70,4 @@ void past_signatures_add(struct mirror *m, struct slice file, int64_t verified_s
     }
     if (!is_unchanged)
         save(m, &next);
-    arena_fini(&arena);
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "ctl/sync/state/kept_tree.h"
 
 #define EARLIER "rewind.manifest"
@@ -35,11 +36,10 @@ bool rewind_needs(const struct mirror *m, const char *name)
 enum status rewind_drop(struct mirror *m, struct error *ret_error)
 {
     static const char *const names[] = {MIRROR_REWIND, TREE, EARLIER, MIRROR_DISPLACED};
-    enum status st = ST_OK;
 
-    for (size_t i = 0; st == ST_OK && i < sizeof names / sizeof *names; i++)
-        st = mirror_discard(m, names[i], ret_error);
-    return st;
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        RETURN_IF_ERROR(mirror_discard(m, names[i], ret_error));
+    return ST_OK;
 }
 
 void rewind_note_tree(struct mirror *m, const char *name)
@@ -63,25 +63,32 @@ void rewind_record(struct mirror *m)
         replace_link(m, MIRROR_COMMITTING, MIRROR_REWIND);
 }
 
+static bool has_path(int root_fd, const char *path)
+{
+    const char *name;
+    CLEANUP(close_cleanup) int fd = walk_open_parent(root_fd, path, &name);
+
+    return fd >= 0 && walk_exists(fd, name);
+}
+
 /* A revert in place expects the entries of the switch, and must not overwrite what others have put where it removed one. */
 static bool fits_in_place(struct mirror *m, const struct manifest *last)
 {
+    CLEANUP(close_cleanup) int root_fd = -1;
     struct error ignored;
-    bool fits = mirror_scan(m, &ignored) == ST_OK && m->current.count == last->count;
-    int root_fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
 
-    for (size_t i = 0; fits && i < last->count; i++) {
+    if (mirror_scan(m, &ignored) != ST_OK || m->current.count != last->count)
+        return false;
+    for (size_t i = 0; i < last->count; i++) {
         const struct manifest_entry *e = &m->current.entries[i];
-        fits = strcmp(e->path, last->entries[i].path) == 0 && e->found.mode && S_ISDIR(e->found.mode) == S_ISDIR(e->mode);
+        if (strcmp(e->path, last->entries[i].path) != 0 || !e->found.mode || S_ISDIR(e->found.mode) != S_ISDIR(e->mode))
+            return false;
     }
-    for (const struct local_change *c = last->changes; fits && c < last->changes + last->change_count; c++) {
-        const char *name;
-        int fd = c->kind == CHANGE_REMOVE && !manifest_find(last, c->path) ? walk_open_parent(root_fd, c->path, &name) : -1;
-        fits = fd < 0 || !walk_exists(fd, name);
-        walk_close(fd);
-    }
-    walk_close(root_fd);
-    return fits;
+    root_fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
+    for (const struct local_change *c = last->changes; c < last->changes + last->change_count; c++)
+        if (c->kind == CHANGE_REMOVE && !manifest_find(last, c->path) && has_path(root_fd, c->path))
+            return false;
+    return true;
 }
 
 /* The inode of DIR tells a repeated revert whether the exchange is undone. A repair may have changed it. */
@@ -115,11 +122,11 @@ bool rewind_load(struct mirror *m, struct manifest *ret_earlier, struct manifest
 enum status rewind_uncommit(struct mirror *m, const char *to, struct error *ret_error)
 {
     char tree[NAME_MAX];
-    enum status st = kept_tree_save(m, MIRROR_PREVIOUS, NULL, ret_error);
 
-    if (st == ST_OK && find_tree(m, tree))
-        st = mirror_replace(m, tree, to, ret_error);
-    if (st == ST_OK && renameat(m->state_fd, EARLIER, m->state_fd, MIRROR_MANIFEST) < 0 && errno != ENOENT)
-        st = mirror_fail(m, "rename", EARLIER, ret_error);
-    return st == ST_OK ? mirror_load(m, MIRROR_MANIFEST, &m->current, ret_error) : st;
+    RETURN_IF_ERROR(kept_tree_save(m, MIRROR_PREVIOUS, NULL, ret_error));
+    if (find_tree(m, tree))
+        RETURN_IF_ERROR(mirror_replace(m, tree, to, ret_error));
+    if (renameat(m->state_fd, EARLIER, m->state_fd, MIRROR_MANIFEST) < 0 && errno != ENOENT)
+        return mirror_fail(m, "rename", EARLIER, ret_error);
+    return mirror_load(m, MIRROR_MANIFEST, &m->current, ret_error);
 }

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/log.h"
 #include "ctl/sync/disk/boot_id.h"
@@ -15,11 +16,9 @@
 static bool is_recorded(const struct mirror *m)
 {
     struct boot_id stored = {""};
-    int fd = walk_open_file(m->state_fd, SCRUBBED);
-    bool has_id = fd >= 0 && read(fd, stored.text, sizeof stored.text - 1) > 0;
+    CLEANUP(close_cleanup) int fd = walk_open_file(m->state_fd, SCRUBBED);
 
-    walk_close(fd);
-    return has_id && strcmp(stored.text, boot_id().text) == 0;
+    return fd >= 0 && read(fd, stored.text, sizeof stored.text - 1) > 0 && strcmp(stored.text, boot_id().text) == 0;
 }
 
 /* A lost record only costs another scrub. */
@@ -62,17 +61,15 @@ static bool scrub_kept_tree(struct mirror *m, const char *name, size_t *corrupt_
 /* A rewind would bring the files of added/ back with the identities that its manifest trusts. */
 static bool scrub_added(struct mirror *m, size_t *corrupt_count)
 {
-    struct scan s = {.reads_all = true};
-    struct manifest earlier, last;
+    CLEANUP(scan_fini) struct scan s = {.reads_all = true};
+    CLEANUP(manifest_fini) struct manifest earlier = {0}, last = {0};
     struct error ignored;
 
     manifest_init(&earlier);
     manifest_init(&last);
-    if (rewind_needs(m, MIRROR_ADDED) && rewind_load(m, &earlier, &last))
-        walk_scan(m->state_fd, MIRROR_ADDED, &earlier, &m->yield, &s);
-    manifest_fini(&earlier);
-    manifest_fini(&last);
-    scan_fini(&s);
+    if (!rewind_needs(m, MIRROR_ADDED) || !rewind_load(m, &earlier, &last))
+        return true;
+    walk_scan(m->state_fd, MIRROR_ADDED, &earlier, &m->yield, &s);
     *corrupt_count += s.corrupt_count;
     return !s.corrupt_count || rewind_drop(m, &ignored) == ST_OK;
 }
