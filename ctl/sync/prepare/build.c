@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -125,7 +126,8 @@ static struct owner find_wanted_owner(const struct builder *w, const struct mani
 static bool inherit(struct builder *w, struct manifest_entry *e, struct place from, struct place to)
 {
     const struct manifest_entry *old = manifest_find(w->build->old, e->path);
-    mode_t mode = e->is_shared ? e->found.mode | S_IRWXU : e->mode | (S_ISDIR(e->mode) ? e->found.mode & S_ISGID : 0);
+    mode_t set_gid = S_ISDIR(e->mode) ? e->found.mode & S_ISGID : 0;
+    mode_t mode = e->is_shared ? e->found.mode | S_IRWXU : e->mode | set_gid;
     struct owner wanted = find_wanted_owner(w, e);
     /* A stand-in is not installed, so the group that it passes on matters more than its own permissions. */
     bool keeps_access = e->is_shared && mode & S_ISGID && !rights_keep_set_gid(e->found.gid);
@@ -151,36 +153,42 @@ static bool inherit(struct builder *w, struct manifest_entry *e, struct place fr
            warn_if_refused(w, "group of the directory", e);
 }
 
+static bool set_access(struct builder *w, struct manifest_entry *e, const char *path)
+{
+    struct stat s;
+
+    if (replaces(e)) {
+        const char *name;
+        CLEANUP(close_cleanup) int dir_fd = walk_open_parent(w->build->old_fd, e->path, &name);
+        return inherit(w, e, (struct place){dir_fd, name}, (struct place){w->fd, path});
+    }
+    if (fstatat(w->fd, path, &s, AT_SYMLINK_NOFOLLOW) < 0)
+        return false;
+    if (e->mode & S_ISGID & ~s.st_mode && fchmodat(w->fd, path, (s.st_mode & ALLPERMS) | S_ISGID, 0) < 0)
+        return false;
+    e->withheld = e->mode & ~s.st_mode & ACCESSPERMS;
+    e->revoked = 0;
+    if (s.st_mode & S_ISGID && w->build->plan->entries[0].is_shared && !rights_keep_set_gid(s.st_gid)) {
+        errno = EPERM; /* a switch in place sets the mode of a new directory */
+        warn_if_refused(w, "group of the directory", e);
+    }
+    return true;
+}
+
 /* The entry has just been created with its mode. This sets the rest, and records the result. */
 static enum status finish_entry(struct builder *w, struct manifest_entry *e, const char *path)
 {
     struct owner wanted = find_wanted_owner(w, e);
-    struct place from = {-1, NULL}, to = {w->fd, path};
     struct stat s;
-    bool is_ok;
 
-    if (replaces(e)) {
-        from.dir_fd = walk_open_parent(w->build->old_fd, e->path, &from.name);
-        is_ok = inherit(w, e, from, to);
-        walk_close(from.dir_fd);
-    } else {
-        is_ok = fstatat(w->fd, path, &s, AT_SYMLINK_NOFOLLOW) == 0 &&
-                (!(e->mode & S_ISGID & ~s.st_mode) || fchmodat(w->fd, path, (s.st_mode & ALLPERMS) | S_ISGID, 0) == 0);
-        e->withheld = is_ok ? e->mode & ~s.st_mode & ACCESSPERMS : 0;
-        e->revoked = 0;
-        if (is_ok && s.st_mode & S_ISGID && w->build->plan->entries[0].is_shared && !rights_keep_set_gid(s.st_gid)) {
-            errno = EPERM; /* a switch in place sets the mode of a new directory */
-            warn_if_refused(w, "group of the directory", e);
-        }
-    }
-    if (!is_ok)
+    if (!set_access(w, e, path))
         return fail(w, "set the access rights of", e);
     if ((wanted.uid != NO_UID || wanted.gid != NO_GID) && fchownat(w->fd, path, wanted.uid, wanted.gid, AT_SYMLINK_NOFOLLOW) < 0)
         return fail(w, "set the owner of", e);
     if (fstatat(w->fd, path, &s, AT_SYMLINK_NOFOLLOW) < 0)
         return fail(w, "stat", e);
     e->identity = S_ISDIR(e->mode) ? (struct file_identity){.inode = s.st_ino} : file_identity_of(&s);
-    e->rights = rights_digest(to);
+    e->rights = rights_digest((struct place){w->fd, path});
     return ST_OK;
 }
 
@@ -202,22 +210,19 @@ static enum status create_file(struct builder *w, struct manifest_entry *e, cons
     const struct manifest_entry *same = find_same_value(w->build, e);
     int64_t mtime_ns = same && same->identity.mtime_ns > 0 ? same->identity.mtime_ns : 0;
     const struct timespec times[] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = mtime_ns / NS_PER_S, .tv_nsec = mtime_ns % NS_PER_S}};
-    bool needs_fsync = !(same && w->build->plan->entries[0].is_shared) && ++w->unflushed_count <= WALK_FSYNCS_MAX;
-    int fd = openat(w->fd, path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, e->mode & ALLPERMS);
-    enum status st;
+    bool needs_flush = !(same && w->build->plan->entries[0].is_shared), is_written;
+    CLEANUP(close_cleanup) int fd = openat(w->fd, path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, e->mode & ALLPERMS);
 
     if (fd < 0)
         return fail(w, "create", e);
-    if (!(c.fd < 0 ? file_write_all(fd, c.value.data, c.value.len) : walk_copy_bytes(c.fd, fd, &w->mirror->yield)) ||
-        (mtime_ns && futimens(fd, times) < 0))
-        st = fail(w, "write", e);
-    else
-        st = finish_entry(w, e, path);
-    if (st == ST_OK && needs_fsync && fsync(fd) < 0)
-        st = fail(w, "flush", e);
-    if (close(fd) < 0 && st == ST_OK)
-        st = fail(w, "write", e);
-    return st;
+    is_written = c.fd < 0 ? file_write_all(fd, c.value.data, c.value.len) : walk_copy_bytes(c.fd, fd, &w->mirror->yield);
+    if (!is_written || (mtime_ns && futimens(fd, times) < 0))
+        return fail(w, "write", e);
+    RETURN_IF_ERROR(finish_entry(w, e, path));
+    w->unflushed_count += needs_flush;
+    if (needs_flush && w->unflushed_count <= WALK_FSYNCS_MAX && fsync(fd) < 0)
+        return fail(w, "flush", e);
+    return close(fd_take(&fd)) < 0 ? fail(w, "write", e) : ST_OK;
 }
 
 static bool is_left_out(const struct builder *w, const struct manifest_entry *e)
@@ -242,20 +247,17 @@ static enum status copy_entry(struct builder *w, struct manifest_entry *e, int r
     const struct file_identity source = e->identity;
     char target[PATH_MAX], hidden[PATH_MAX];
     const char *name;
-    int dir_fd = walk_open_parent(root_fd, walk_stored_name(e->path, e->is_hidden, hidden), &name);
-    int fd = S_ISLNK(e->mode) ? -1 : walk_open_file(dir_fd, name);
+    CLEANUP(close_cleanup) int dir_fd = walk_open_parent(root_fd, walk_stored_name(e->path, e->is_hidden, hidden), &name);
+    CLEANUP(close_cleanup) int fd = S_ISLNK(e->mode) ? -1 : walk_open_file(dir_fd, name);
     ssize_t len = S_ISLNK(e->mode) ? readlinkat(dir_fd, name, target, sizeof target) : 0;
-    enum status st = ST_STALE;
     struct stat s;
 
-    if (len > 0 || (fd >= 0 && fstat(fd, &s) == 0 && file_identity_matches(&source, &s)))
-        st = create_entry(w, e, (struct contents){slice_of(target, (size_t)len), fd});
-    if (st == ST_OK &&
-        ((fd < 0 ? fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) : fstat(fd, &s)) < 0 || !file_identity_matches(&source, &s)))
-        st = unlinkat(w->fd, walk_stored_name(e->path, e->is_hidden, hidden), 0) == 0 ? ST_STALE : fail(w, "remove", e);
-    walk_close(fd);
-    walk_close(dir_fd);
-    return st;
+    if (len <= 0 && (fd < 0 || fstat(fd, &s) < 0 || !file_identity_matches(&source, &s)))
+        return ST_STALE;
+    RETURN_IF_ERROR(create_entry(w, e, (struct contents){slice_of(target, (size_t)len), fd}));
+    if ((fd < 0 ? fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) : fstat(fd, &s)) == 0 && file_identity_matches(&source, &s))
+        return ST_OK;
+    return unlinkat(w->fd, walk_stored_name(e->path, e->is_hidden, hidden), 0) == 0 ? ST_STALE : fail(w, "remove", e);
 }
 
 /* A DIR that does not exist yet is created under its own name in a stand-in for its parent. */
@@ -266,20 +268,19 @@ static bool create_root(struct builder *w)
     struct manifest_entry parent = {.path = "..", .mode = S_IFDIR, .is_shared = true};
     const char *name = buf_text(&m->name);
     struct stat s;
-    int fd = -1;
-    bool is_ok;
+    CLEANUP(close_cleanup) int fd = -1;
 
     if (w->build->is_source || replaces(root))
         return mkdirat(m->state_fd, w->name, root->mode & ALLPERMS) == 0;
     if (stat(buf_text(&m->parent), &s) < 0)
         return false;
     parent.found = (struct file_access){s.st_mode, s.st_uid, s.st_gid};
-    is_ok = walk_remove(m->state_fd, STAND_IN, &m->yield) && mkdirat(m->state_fd, STAND_IN, (s.st_mode & ALLPERMS) | S_IRWXU) == 0 &&
-            inherit(w, &parent, (struct place){AT_FDCWD, buf_text(&m->parent)}, (struct place){m->state_fd, STAND_IN}) &&
-            (fd = walk_open_dir(m->state_fd, STAND_IN)) >= 0 && mkdirat(fd, name, root->mode & ALLPERMS) == 0 &&
-            renameat(fd, name, m->state_fd, w->name) == 0;
-    walk_close(fd);
-    return is_ok;
+    if (!walk_remove(m->state_fd, STAND_IN, &m->yield) || mkdirat(m->state_fd, STAND_IN, (s.st_mode & ALLPERMS) | S_IRWXU) < 0)
+        return false;
+    if (!inherit(w, &parent, (struct place){AT_FDCWD, buf_text(&m->parent)}, (struct place){m->state_fd, STAND_IN}))
+        return false;
+    fd = walk_open_dir(m->state_fd, STAND_IN);
+    return fd >= 0 && mkdirat(fd, name, root->mode & ALLPERMS) == 0 && renameat(fd, name, m->state_fd, w->name) == 0;
 }
 
 static enum status create_dir(struct builder *w, struct manifest_entry *e)
@@ -329,15 +330,14 @@ static enum status copy_or_queue(struct builder *w, struct manifest_entry *e)
 static enum status create_from_local(struct builder *w)
 {
     const struct manifest *plan = w->build->plan;
-    enum status st = ST_OK;
 
-    for (size_t i = 0; st == ST_OK && i < plan->count; i++)
+    for (size_t i = 0; i < plan->count; i++)
         if (S_ISDIR(plan->entries[i].mode) && !plan->entries[i].is_reused)
-            st = create_dir(w, &plan->entries[i]);
-    for (size_t i = 0; st == ST_OK && i < plan->count; i++)
+            RETURN_IF_ERROR(create_dir(w, &plan->entries[i]));
+    for (size_t i = 0; i < plan->count; i++)
         if (!S_ISDIR(plan->entries[i].mode) && !plan->entries[i].is_reused)
-            st = copy_or_queue(w, &plan->entries[i]);
-    return st;
+            RETURN_IF_ERROR(copy_or_queue(w, &plan->entries[i]));
+    return ST_OK;
 }
 
 /* ---- fetching ---- */
@@ -358,35 +358,39 @@ static enum status read_batch(struct builder *w, struct manifest_entry *const *b
         values->count = 0;
         st = key_set_read_each(values, w->build->client, keys, count, w->error);
     }
-    for (size_t i = 0; st == ST_OK && i < count; i++) {
+    RETURN_IF_ERROR(st);
+    for (size_t i = 0; i < count; i++) {
         const Mvccpb__KeyValue *kv = key_set_find(values, key_of(batch[i]->kv));
         if (!kv || kv->mod_revision != batch[i]->mod_rev || kv->mod_time != batch[i]->mod_time_ns)
-            st = error_set(w->error, ST_COMPACTED, "the revision was compacted while sync was reading it; run it again");
+            return error_set(w->error, ST_COMPACTED, "the revision was compacted while sync was reading it; run it again");
     }
-    w->build->is_store_error = st != ST_OK;
-    return st;
+    return ST_OK;
+}
+
+static enum status fetch_batch(struct builder *w, struct manifest_entry *const *batch, size_t count)
+{
+    CLEANUP(key_set_fini) struct key_set values = {0};
+
+    key_set_init(&values);
+    RETURN_IF_ERROR(build_note_store_status(w->build, read_batch(w, batch, count, &values)));
+    for (size_t i = 0; i < count; i++) {
+        loop_yield_if_due(&w->mirror->yield);
+        RETURN_IF_ERROR(store_value(w, batch[i], value_of(key_set_find(&values, key_of(batch[i]->kv)))));
+    }
+    return ST_OK;
 }
 
 static enum status fetch_files(struct builder *w)
 {
-    enum status st = ST_OK;
-
-    for (size_t next = 0; st == ST_OK && next < w->missing_count;) {
+    for (size_t next = 0; next < w->missing_count;) {
         struct manifest_entry *const *batch = w->missing + next;
-        struct key_set values;
         size_t count = 0;
         for (uint64_t bytes = 0; next < w->missing_count && count < BATCH_KEYS && bytes < BATCH_BYTES; next++)
             bytes += batch[count++]->kv->value_size;
-        key_set_init(&values);
-        st = read_batch(w, batch, count, &values);
-        for (size_t i = 0; st == ST_OK && i < count; i++) {
-            loop_yield_if_due(&w->mirror->yield);
-            st = store_value(w, batch[i], value_of(key_set_find(&values, key_of(batch[i]->kv))));
-        }
-        key_set_fini(&values);
         w->build->fetched_count += count;
+        RETURN_IF_ERROR(fetch_batch(w, batch, count));
     }
-    return st;
+    return ST_OK;
 }
 
 /* ---- the whole tree ---- */
@@ -407,9 +411,8 @@ static const struct manifest_entry *find_dir_to_flush(const struct build *b, con
 static enum status flush(struct builder *w)
 {
     const struct manifest *plan = w->build->plan;
-    enum status st = ST_OK;
 
-    for (size_t i = 0; st == ST_OK && i < plan->count; i++) {
+    for (size_t i = 0; i < plan->count; i++) {
         const struct manifest_entry *e = find_dir_to_flush(w->build, &plan->entries[i]);
         if (!e || ++w->unflushed_count > WALK_FSYNCS_MAX)
             continue;
@@ -417,9 +420,15 @@ static enum status flush(struct builder *w)
             return fail(w, "flush", e);
         loop_yield_if_due(&w->mirror->yield);
     }
-    if (st == ST_OK && w->unflushed_count > WALK_FSYNCS_MAX && !walk_syncfs(w->fd, &w->mirror->yield))
-        st = fail(w, "flush", plan->entries);
-    return st;
+    if (w->unflushed_count > WALK_FSYNCS_MAX && !walk_syncfs(w->fd, &w->mirror->yield))
+        return fail(w, "flush", plan->entries);
+    return ST_OK;
+}
+
+static void unmark_parents(struct manifest *plan, const struct manifest_entry *e)
+{
+    for (struct manifest_entry *up = manifest_find_parent(plan, e->path); up && up->is_reused; up = manifest_find_parent(plan, up->path))
+        up->is_reused = false;
 }
 
 /* Decides which entries need not be created, and returns the number of the others. A new entry needs its directories in build/. */
@@ -433,8 +442,8 @@ static size_t mark_reused(const struct build *b)
         e->is_reused = old != NULL;
         if (old && b->is_sparse)
             manifest_adopt(e, old);
-        for (struct manifest_entry *up = e; !old && (up = manifest_find_parent(plan, up->path)) && up->is_reused;)
-            up->is_reused = false;
+        if (!old)
+            unmark_parents(plan, e);
     }
     if (b->kept)
         kept_tree_plan(b->mirror, b->kept, b->old, plan);
@@ -446,34 +455,33 @@ static size_t mark_reused(const struct build *b)
 static enum status build_tree(struct builder *w)
 {
     struct mirror *m = w->mirror;
-    size_t new_count = mark_reused(w->build);
-    enum status st;
+    struct build *b = w->build;
+    size_t new_count = mark_reused(b);
 
-    if (!create_root(w) || (w->fd = walk_open_dir(m->state_fd, w->name)) < 0)
+    w->fd = create_root(w) ? walk_open_dir(m->state_fd, w->name) : -1;
+    if (w->fd < 0)
         return mirror_fail(m, "create", w->name, w->error);
-    if (!w->build->plan->entries[0].is_shared && new_count > WALK_FSYNCS_MAX)
+    if (!b->plan->entries[0].is_shared && new_count > WALK_FSYNCS_MAX)
         w->unflushed_count = WALK_FSYNCS_MAX;
-    st = create_from_local(w);
-    if (st == ST_OK)
-        st = fetch_files(w);
-    w->build->is_changed = st == ST_OK && !adopt_all(w->build, find_same_value);
-    if (w->build->is_changed && w->build->kept && !kept_tree_take(m, w->build->kept, w->build->plan, w->fd)) {
-        w->has_reuse_failed = true;
-        return ST_STALE;
-    }
-    return w->build->is_changed ? flush(w) : st;
+    RETURN_IF_ERROR(create_from_local(w));
+    RETURN_IF_ERROR(fetch_files(w));
+    b->is_changed = !adopt_all(b, find_same_value);
+    if (!b->is_changed)
+        return ST_OK;
+    w->has_reuse_failed = b->kept && !kept_tree_take(m, b->kept, b->plan, w->fd);
+    return w->has_reuse_failed ? ST_STALE : flush(w);
 }
 
 static enum status try_build(struct build *b, bool *ret_has_reuse_failed, struct error *ret_error)
 {
     struct builder w = {.build = b, .mirror = b->mirror, .name = b->copy_name ? b->copy_name : MIRROR_BUILD, .fd = -1, .error = ret_error};
-    enum status st = ST_OK;
+    enum status st;
     mode_t old_umask;
 
     if (!walk_remove(w.mirror->state_fd, w.name, &w.mirror->yield))
-        st = mirror_discard(w.mirror, w.name, ret_error);
-    if (st != ST_OK || adopt_all(b, find_unchanged))
-        return st;
+        RETURN_IF_ERROR(mirror_discard(w.mirror, w.name, ret_error));
+    if (adopt_all(b, find_unchanged))
+        return ST_OK;
     w.missing = mem_alloc(b->plan->count * sizeof(struct manifest_entry *));
     old_umask = umask(0); /* only a default ACL may limit a mode */
     st = build_tree(&w);
@@ -490,7 +498,7 @@ static enum status try_build(struct build *b, bool *ret_has_reuse_failed, struct
 enum status build_run(struct build *b, struct error *ret_error)
 {
     size_t bytes = b->plan->count * sizeof *b->plan->entries;
-    struct manifest_entry *planned;
+    CLEANUP(free_cleanup) struct manifest_entry *planned = NULL;
     bool has_reuse_failed = false;
     enum status st;
 
@@ -500,14 +508,12 @@ enum status build_run(struct build *b, struct error *ret_error)
                              b->plan->entries[i].path);
     planned = b->kept ? memcpy(mem_alloc(bytes), b->plan->entries, bytes) : NULL;
     st = try_build(b, &has_reuse_failed, ret_error);
-    if (planned && has_reuse_failed) {
-        memcpy(b->plan->entries, planned, bytes);
-        b->kept = NULL;
-        b->fetched_count = 0;
-        st = try_build(b, &has_reuse_failed, ret_error);
-    }
-    free(planned);
-    return st;
+    if (!planned || !has_reuse_failed)
+        return st;
+    memcpy(b->plan->entries, planned, bytes);
+    b->kept = NULL;
+    b->fetched_count = 0;
+    return try_build(b, &has_reuse_failed, ret_error);
 }
 
 /* ---- copies of DIR ---- */
@@ -534,22 +540,22 @@ static void list_present(struct mirror *m, int dir_fd, bool is_spare, struct man
 
 enum status build_copy(struct mirror *m, const char *name, bool is_spare, bool *ret_has_copy, struct error *ret_error)
 {
-    struct scan s = {0};
-    struct manifest list;
+    CLEANUP(scan_fini) struct scan s = {0};
+    CLEANUP(manifest_fini) struct manifest list = {0};
+    CLEANUP(close_cleanup) int dir_fd = -1;
     struct build b = {.mirror = m, .plan = &list, .old = &m->current, .is_source = true, .copy_name = name};
-    enum status st = mirror_compare(m, &s, ret_error);
 
+    RETURN_IF_ERROR(mirror_compare(m, &s, ret_error));
     manifest_init(&list);
-    b.old_fd = b.rendered_fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
-    if (st == ST_OK && b.old_fd >= 0)
-        list_present(m, b.old_fd, is_spare, &list);
+    dir_fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
+    if (dir_fd >= 0)
+        list_present(m, dir_fd, is_spare, &list);
     *ret_has_copy = list.count > 0;
-    if (*ret_has_copy && (st = build_run(&b, ret_error)) == ST_OK && is_spare)
-        st = kept_tree_save(m, name, &list, ret_error);
-    walk_close(b.old_fd);
-    manifest_fini(&list);
-    scan_fini(&s);
-    return st;
+    if (!list.count)
+        return ST_OK;
+    b.old_fd = b.rendered_fd = dir_fd;
+    RETURN_IF_ERROR(build_run(&b, ret_error));
+    return is_spare ? kept_tree_save(m, name, &list, ret_error) : ST_OK;
 }
 
 void build_spare(struct mirror *m)

@@ -45,4 +45,11 @@ enum status build_copy(struct mirror *m, const char *name, bool is_spare, bool *
 /* Fills previous/ if the next exchange could take nothing from it. Call it when there is time; a failure only costs a later copy. */
 void build_spare(struct mirror *m);
 
+/* Sets b->is_store_error from the result of a request to the store, and returns that result. */
+static inline enum status build_note_store_status(struct build *b, enum status st)
+{
+    b->is_store_error = st != ST_OK;
+    return st;
+}
+
 #endif

@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
+
 #define VIEW "view"
 
 struct view {
@@ -120,7 +122,7 @@ static enum status run_in_view(const struct hook *check, struct view *v, const c
     bool can_mount = hook_can_mount(m), covers_file = m->layout == LAYOUT_FILE && S_ISREG(last->mode) && S_ISREG(last->found.mode);
     bool is_temporary = can_mount && !v->plan->entries[0].found.mode; /* DIR is needed as a mount point */
     struct hook_call call = {.dir = dir, .rev = v->plan->rev, .runs_in_dir = true};
-    struct buf file = {0};
+    CLEANUP(buf_fini) struct buf file = {0};
     enum status st;
 
     v->binds_foreign = can_mount && !covers_file;
@@ -141,7 +143,6 @@ static enum status run_in_view(const struct hook *check, struct view *v, const c
     st = hook_run(check, m, &call, ret_error);
     if (is_temporary)
         rmdir(mirror_dir(m));
-    buf_fini(&file);
     return st;
 }
 
@@ -158,29 +159,40 @@ static enum status verify_build(struct mirror *m, struct manifest *plan, struct 
     return ST_OK;
 }
 
-enum status check_run(const struct hook *check, struct mirror *m, struct manifest *plan, struct error *ret_error)
+static void view_fini(struct view *v)
 {
-    struct view v = {.mirror = m, .plan = plan};
-    enum status st = mirror_discard(m, VIEW, ret_error);
-    struct error ignored;
-    char dir[PATH_MAX];
+    buf_fini(&v->real);
+    buf_fini(&v->root);
+    buf_fini(&v->mounts);
+}
 
-    if (st != ST_OK)
-        return st;
+/* build/ is part of the view while the command runs. */
+static enum status create_view_and_run(const struct hook *check, struct mirror *m, const struct manifest *plan, struct error *ret_error)
+{
+    CLEANUP(view_fini) struct view v = {.mirror = m, .plan = plan};
+    char dir[PATH_MAX];
+    enum status st;
+
     buf_printf(&v.root, "%s/" VIEW, buf_text(&m->state_path));
     add_ancestors(&v);
     in_view(&v, dir);
     errno = v.error;
-    if (v.error || renameat(m->state_fd, MIRROR_BUILD, AT_FDCWD, dir) < 0) {
-        st = mirror_fail(m, "create", VIEW, ret_error);
-    } else {
-        st = run_in_view(check, &v, dir, ret_error);
-        if (renameat(AT_FDCWD, dir, m->state_fd, MIRROR_BUILD) < 0 && st == ST_OK)
-            st = mirror_fail(m, "rename", VIEW, ret_error);
-    }
+    if (v.error || renameat(m->state_fd, MIRROR_BUILD, AT_FDCWD, dir) < 0)
+        return mirror_fail(m, "create", VIEW, ret_error);
+    st = run_in_view(check, &v, dir, ret_error);
+    if (renameat(AT_FDCWD, dir, m->state_fd, MIRROR_BUILD) < 0 && st == ST_OK)
+        return mirror_fail(m, "rename", VIEW, ret_error);
+    return st;
+}
+
+enum status check_run(const struct hook *check, struct mirror *m, struct manifest *plan, struct error *ret_error)
+{
+    struct error ignored;
+    enum status st;
+
+    RETURN_IF_ERROR(mirror_discard(m, VIEW, ret_error));
+    st = create_view_and_run(check, m, plan, ret_error);
     (void)!mirror_discard(m, VIEW, &ignored); /* or before the next check */
-    buf_fini(&v.real);
-    buf_fini(&v.root);
-    buf_fini(&v.mounts);
-    return st == ST_OK ? verify_build(m, plan, ret_error) : st;
+    RETURN_IF_ERROR(st);
+    return verify_build(m, plan, ret_error);
 }

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
 
@@ -222,12 +223,15 @@ static bool wait_for_exit(const struct hook *h, const struct loop_yield *yield, 
     int64_t deadline_ns = clock_monotonic_ns() + h->timeout_ns;
     bool is_in_time = true;
     sigset_t child, old_mask;
-    pid_t ended;
 
     sigemptyset(&child);
     sigaddset(&child, SIGCHLD);
     pthread_sigmask(SIG_BLOCK, &child, &old_mask);
-    while ((ended = waitpid(-1, ret_status, WNOHANG)) != pid && ended >= 0) {
+    for (;;) {
+        pid_t ended = waitpid(-1, ret_status, WNOHANG);
+        INVARIANT(ended >= 0);
+        if (ended == pid)
+            break;
         if (is_in_time && clock_monotonic_ns() > deadline_ns) {
             is_in_time = false;
             kill(-pid, SIGKILL);
@@ -236,7 +240,6 @@ static bool wait_for_exit(const struct hook *h, const struct loop_yield *yield, 
             sigtimedwait(&child, NULL, &(struct timespec){.tv_nsec = LOOP_YIELD_NS});
         loop_yield_if_due(yield);
     }
-    INVARIANT(ended == pid);
     pthread_sigmask(SIG_SETMASK, &old_mask, NULL);
     return is_in_time;
 }
@@ -261,7 +264,7 @@ static void append_output(int fd, struct buf *out)
 
 static enum status fail(const struct hook *h, bool is_in_time, int status, int output_fd, struct error *ret_error)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     if (!is_in_time)
         buf_append_text(&text, "did not finish within --exec-timeout");
@@ -273,9 +276,7 @@ static enum status fail(const struct hook *h, bool is_in_time, int status, int o
         append_output(output_fd, &text);
     else
         buf_append_text(&text, "; its messages are in the log of the host");
-    error_set(ret_error, ST_BAD_ARGUMENT, "%s %s", h->name, buf_text(&text));
-    buf_fini(&text);
-    return ST_BAD_ARGUMENT;
+    return error_set(ret_error, ST_BAD_ARGUMENT, "%s %s", h->name, buf_text(&text));
 }
 
 /* The output goes to a new file, not a pipe, because a daemon that the command starts may keep it open. */
@@ -285,25 +286,30 @@ static int create_output(struct mirror *m, const char *name)
     return openat(m->state_fd, name, O_RDWR | O_CREAT | O_EXCL | O_APPEND | O_CLOEXEC, S_IRUSR | S_IWUSR);
 }
 
+static enum status spawn_and_wait(const struct hook *h, struct mirror *m, const struct hook_call *call, struct error *ret_error)
+{
+    CLEANUP(close_cleanup) int fd = -1;
+    bool is_in_time;
+    int status = 0;
+    pid_t pid;
+
+    if (!call->output)
+        fd = create_output(m, call->log ? call->log : MIRROR_OUTPUT);
+    pid = spawn(h, m, call, fd < 0 ? STDERR_FILENO : fd); /* a full disk must not prevent a reload */
+    if (pid < 0)
+        return error_set(ret_error, ST_IO, "cannot start the %s: %s", h->name, strerror(errno));
+    is_in_time = wait_for_exit(h, &m->yield, pid, &status);
+    running_pid = 0;
+    return !is_in_time || status ? fail(h, is_in_time, status, fd, ret_error) : ST_OK;
+}
+
 enum status hook_run(const struct hook *h, struct mirror *m, const struct hook_call *call, struct error *ret_error)
 {
-    enum status st = ST_OK;
-    int fd, status = 0;
-    pid_t pid;
+    enum status st;
 
     if (!*h->command)
         return ST_OK;
-    fd = call->output ? -1 : create_output(m, call->log ? call->log : MIRROR_OUTPUT); /* a full disk must not prevent a reload */
-    pid = spawn(h, m, call, fd < 0 ? STDERR_FILENO : fd);
-    if (pid < 0) {
-        st = error_set(ret_error, ST_IO, "cannot start the %s: %s", h->name, strerror(errno));
-    } else {
-        bool is_in_time = wait_for_exit(h, &m->yield, pid, &status);
-        running_pid = 0;
-        if (!is_in_time || status)
-            st = fail(h, is_in_time, status, fd, ret_error);
-    }
+    st = spawn_and_wait(h, m, call, ret_error);
     hook_reap_orphans();
-    walk_close(fd);
     return st;
 }
