@@ -8,6 +8,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "ctl/sync/state/rewind.h"
 #include "ctl/sync/state/kept_tree.h"
 
@@ -56,15 +57,12 @@ static bool lift(struct mirror *m)
 
 enum status exchange_switch(struct mirror *m, struct error *ret_error)
 {
-    enum status st = mirror_check_exchange(m, ret_error);
-
-    if (st == ST_OK && !exchange(m) && !(lift(m) && exchange(m)))
-        st = fail_rename(m, ret_error);
-    if (st == ST_OK)
-        st = flush_parent(m, ret_error);
-    if (st == ST_OK)
-        kept_tree_hide(m, MIRROR_BUILD, &m->current);
-    return st;
+    RETURN_IF_ERROR(mirror_check_exchange(m, ret_error));
+    if (!exchange(m) && !(lift(m) && exchange(m)))
+        return fail_rename(m, ret_error);
+    RETURN_IF_ERROR(flush_parent(m, ret_error));
+    kept_tree_hide(m, MIRROR_BUILD, &m->current);
+    return ST_OK;
 }
 
 static bool is_next_root(const struct mirror *m, int dir_fd, const char *name)
@@ -76,7 +74,7 @@ static bool is_next_root(const struct mirror *m, int dir_fd, const char *name)
 
 static bool is_switched(struct mirror *m)
 {
-    struct scan s = {0};
+    CLEANUP(scan_fini) struct scan s = {0};
 
     if (is_next_root(m, AT_FDCWD, buf_text(&m->path)))
         return true;
@@ -84,18 +82,15 @@ static bool is_switched(struct mirror *m)
         return false;
     /* DIR was removed, or the inode numbers have changed, as in a copy of the parent. */
     walk_scan(m->state_fd, MIRROR_BUILD, &m->next, &m->yield, &s);
-    scan_fini(&s);
     return s.intact_count < m->next.count;
 }
 
 /* Returns whether build/ has only entries of the manifest. */
 static bool scan_build(struct mirror *m, struct manifest *manifest)
 {
-    struct scan s = {.skips_contents = true, .skips_files = true, .finds_hidden = true};
-    bool is_own = walk_scan(m->state_fd, MIRROR_BUILD, manifest, &m->yield, &s) && !s.foreign_count;
+    CLEANUP(scan_fini) struct scan s = {.skips_contents = true, .skips_files = true, .finds_hidden = true};
 
-    scan_fini(&s);
-    return is_own;
+    return walk_scan(m->state_fd, MIRROR_BUILD, manifest, &m->yield, &s) && !s.foreign_count;
 }
 
 /* Moves build/ away if it has entries that the manifest lacks. Only those that were added to a DIR under --force expire. */
@@ -111,7 +106,8 @@ static enum status keep_foreign(struct mirror *m, struct manifest *manifest, str
         return mirror_keep(m, MIRROR_BUILD, MIRROR_ORIGINAL, ret_error);
     st = rewind_needs(m, MIRROR_ADDED) ? rewind_drop(m, ret_error) : ST_OK;
     rewind_note_tree(m, MIRROR_ADDED);
-    return st == ST_OK ? mirror_replace(m, MIRROR_BUILD, MIRROR_ADDED, ret_error) : st;
+    RETURN_IF_ERROR(st);
+    return mirror_replace(m, MIRROR_BUILD, MIRROR_ADDED, ret_error);
 }
 
 static bool switch_back(struct mirror *m)
@@ -128,40 +124,37 @@ static bool switch_back(struct mirror *m)
 
 enum status exchange_revert(struct mirror *m, struct error *ret_error)
 {
-    enum status st = !return_lifted(m) || (is_switched(m) && !switch_back(m)) ? fail_rename(m, ret_error) : flush_parent(m, ret_error);
-
-    return st == ST_OK ? keep_foreign(m, &m->next, ret_error) : st;
+    if (!return_lifted(m) || (is_switched(m) && !switch_back(m)))
+        return fail_rename(m, ret_error);
+    RETURN_IF_ERROR(flush_parent(m, ret_error));
+    return keep_foreign(m, &m->next, ret_error);
 }
 
 /* The directory that the first version displaced replaces the empty DIR. It stays in the state directory if others have filled DIR. */
 static enum status restore_original(struct mirror *m, struct error *ret_error)
 {
-    struct buf name = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf name = {0};
 
     mirror_number_name(MIRROR_ORIGINAL, m->next.entries[0].original, &name);
     if (walk_exists(m->state_fd, buf_text(&name)) &&
         !walk_move((struct place){m->state_fd, buf_text(&name)}, (struct place){AT_FDCWD, buf_text(&m->path)}, &m->yield) &&
         errno != ENOTEMPTY && errno != EEXIST)
-        st = fail_rename(m, ret_error);
-    buf_fini(&name);
-    return st == ST_OK ? flush_parent(m, ret_error) : st;
+        return fail_rename(m, ret_error);
+    return flush_parent(m, ret_error);
 }
 
 enum status exchange_commit(struct mirror *m, struct error *ret_error)
 {
-    enum status st = keep_foreign(m, &m->current, ret_error);
-
-    if (st == ST_OK && m->next.is_none && m->next.entries[0].original)
-        st = restore_original(m, ret_error);
-    if (st != ST_OK || !walk_exists(m->state_fd, MIRROR_BUILD))
-        return st;
+    RETURN_IF_ERROR(keep_foreign(m, &m->current, ret_error));
+    if (m->next.is_none && m->next.entries[0].original)
+        RETURN_IF_ERROR(restore_original(m, ret_error));
+    if (!walk_exists(m->state_fd, MIRROR_BUILD))
+        return ST_OK;
     if (m->next.is_none || rewind_needs(m, MIRROR_PREVIOUS))
         return mirror_discard(m, MIRROR_BUILD, ret_error);
     rewind_note_tree(m, MIRROR_PREVIOUS);
     kept_tree_hide(m, MIRROR_BUILD, &m->current); /* after a switch by release 0.4.0 */
-    st = mirror_replace(m, MIRROR_BUILD, MIRROR_PREVIOUS, ret_error);
-    if (st == ST_OK)
-        kept_tree_save_previous(m);
-    return st;
+    RETURN_IF_ERROR(mirror_replace(m, MIRROR_BUILD, MIRROR_PREVIOUS, ret_error));
+    kept_tree_save_previous(m);
+    return ST_OK;
 }

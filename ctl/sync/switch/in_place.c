@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "ctl/sync/prepare/changes.h"
 #include "ctl/sync/state/rewind.h"
 
@@ -47,11 +48,10 @@ static void name_original(struct mirror *m, const char *path, struct buf *out)
 
 static void name_kept(struct mirror *m, const struct local_change *c, struct buf *out)
 {
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
 
     name_original(m, c->path, &name);
     mirror_number_name(buf_text(&name), c->original, out);
-    buf_fini(&name);
 }
 
 /* ---- one change ---- */
@@ -101,13 +101,13 @@ static bool has_arrived(const struct site *s, const char *from)
 /* The owner comes from a directory that this process has found, so a refusal means that it has no need to change. */
 static void restore_access(struct site *s)
 {
-    int fd = walk_open_dir(s->dir_fd, s->name);
+    CLEANUP(close_cleanup) int fd = walk_open_dir(s->dir_fd, s->name);
 
-    if (fd >= 0)
-        rights_copy((struct place){s->state_fd, buf_text(&s->saved)}, (struct place){fd, ""});
-    if (fd >= 0 && (fchown(fd, s->change->old.uid, s->change->old.gid) == 0 || errno == EPERM))
+    if (fd < 0)
+        return;
+    rights_copy((struct place){s->state_fd, buf_text(&s->saved)}, (struct place){fd, ""});
+    if (fchown(fd, s->change->old.uid, s->change->old.gid) == 0 || errno == EPERM)
         fchmod(fd, s->change->old.mode & ALLPERMS);
-    walk_close(fd);
 }
 
 /* A change of the mode can change the ACL too. An empty directory keeps that for a revert. */
@@ -120,11 +120,9 @@ static bool save_rights(const struct site *s, const char *to)
 
 static bool copy_access(struct site *s, int dir_fd, const char *name)
 {
-    int fd = walk_open_dir(dir_fd, name);
-    bool is_ok = fd >= 0 && rights_clone((struct place){s->state_fd, buf_text(&s->built)}, (struct place){fd, "."});
+    CLEANUP(close_cleanup) int fd = walk_open_dir(dir_fd, name);
 
-    walk_close(fd);
-    return is_ok;
+    return fd >= 0 && rights_clone((struct place){s->state_fd, buf_text(&s->built)}, (struct place){fd, "."});
 }
 
 static bool stop_at_entry(void *arg, int dir_fd, const char *name)
@@ -196,65 +194,72 @@ static enum status fail_change(struct mirror *m, const struct local_change *c, s
     return error_set(ret_error, ST_IO, "cannot replace %s/%.300s: %s%s", mirror_dir(m), c->path, strerror(errno), advice);
 }
 
+static void site_fini(struct site *s)
+{
+    walk_close(s->dir_fd);
+    buf_fini(&s->saved);
+    buf_fini(&s->built);
+}
+
+static enum status run_change(struct mirror *m, int root_fd, size_t index, bool is_revert, struct error *ret_error)
+{
+    CLEANUP(site_fini) struct site s = {.change = &m->next.changes[index], .yield = &m->yield, .state_fd = m->state_fd, .dir_fd = -1};
+
+    name_saved(index, &s.saved);
+    if (s.change->kind == CHANGE_RESTORE)
+        name_kept(m, s.change, &s.built);
+    else
+        buf_printf(&s.built, MIRROR_BUILD "/%s", s.change->path);
+    if (root_fd >= 0)
+        s.dir_fd = walk_open_parent(root_fd, s.change->path, &s.name);
+    if (s.dir_fd < 0 && is_revert && (root_fd < 0 || errno == ENOENT || errno == ENOTDIR || errno == ELOOP || errno == EACCES))
+        return ST_OK; /* the switch did not get as far as this directory */
+    if (s.dir_fd < 0 || !(is_revert ? undo(&s) : apply(&s)) || (m->next.change_count <= WALK_FSYNCS_MAX && fsync(s.dir_fd) < 0))
+        return fail_change(m, s.change, ret_error);
+    return ST_OK;
+}
+
 /* A revert goes on after a failure, to restore as much as it can. */
 static enum status run_changes(struct mirror *m, bool is_revert, struct error *ret_error)
 {
     size_t count = m->next.change_count;
-    int root_fd = walk_open_dir(AT_FDCWD, buf_text(m->next.layout == LAYOUT_FILE ? &m->parent : &m->path));
-    struct site s = {.yield = &m->yield, .state_fd = m->state_fd};
-    enum status st = ST_OK;
+    CLEANUP(close_cleanup) int root_fd = walk_open_dir(AT_FDCWD, buf_text(m->next.layout == LAYOUT_FILE ? &m->parent : &m->path));
+    bool has_failed = false;
 
-    for (size_t n = 0; n < count && (st == ST_OK || is_revert); n++) {
-        size_t i = is_revert ? count - 1 - n : n;
-        s.change = &m->next.changes[i];
-        name_saved(i, &s.saved);
-        buf_clear(&s.built);
-        buf_printf(&s.built, MIRROR_BUILD "/%s", s.change->path);
-        if (s.change->kind == CHANGE_RESTORE)
-            name_kept(m, s.change, &s.built);
-        s.dir_fd = root_fd < 0 ? -1 : walk_open_parent(root_fd, s.change->path, &s.name);
-        if (s.dir_fd < 0 && is_revert && (root_fd < 0 || errno == ENOENT || errno == ENOTDIR || errno == ELOOP || errno == EACCES))
-            continue; /* the switch did not get as far as this directory */
-        if (s.dir_fd < 0 || !(is_revert ? undo(&s) : apply(&s)) || (count <= WALK_FSYNCS_MAX && fsync(s.dir_fd) < 0))
-            st = fail_change(m, s.change, ret_error);
-        walk_close(s.dir_fd);
-        loop_yield_if_due(&m->yield);
+    for (size_t n = 0; n < count; n++, loop_yield_if_due(&m->yield)) {
+        if (is_revert)
+            has_failed |= run_change(m, root_fd, count - 1 - n, true, ret_error) != ST_OK;
+        else
+            RETURN_IF_ERROR(run_change(m, root_fd, n, false, ret_error));
     }
-    if (st == ST_OK && count > WALK_FSYNCS_MAX && root_fd >= 0 && !walk_syncfs(root_fd, &m->yield))
-        st = mirror_fail(m, "flush", "", ret_error);
-    walk_close(root_fd);
-    buf_fini(&s.saved);
-    buf_fini(&s.built);
-    return st;
+    if (has_failed)
+        return ST_IO;
+    if (count > WALK_FSYNCS_MAX && root_fd >= 0 && !walk_syncfs(root_fd, &m->yield))
+        return mirror_fail(m, "flush", "", ret_error);
+    return ST_OK;
 }
 
 static enum status create_parents(struct mirror *m, const char *name, struct error *ret_error)
 {
-    struct buf dir = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf dir = {0};
 
-    for (const char *slash = name; st == ST_OK && (slash = strchr(slash + 1, '/'));) {
+    for (const char *slash = strchr(name + 1, '/'); slash; slash = strchr(slash + 1, '/')) {
         buf_clear(&dir);
         buf_append(&dir, name, (size_t)(slash - name));
         if (mkdirat(m->state_fd, buf_text(&dir), S_IRWXU) < 0 && errno != EEXIST)
-            st = mirror_fail(m, "create", buf_text(&dir), ret_error);
+            return mirror_fail(m, "create", buf_text(&dir), ret_error);
     }
-    buf_fini(&dir);
-    return st;
+    return ST_OK;
 }
 
 /* Moves a file that was displaced to its path below original/. */
 static enum status keep_original(struct mirror *m, const char *saved, const struct local_change *c, struct error *ret_error)
 {
-    struct buf to = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf to = {0};
 
     name_kept(m, c, &to);
-    st = create_parents(m, buf_text(&to), ret_error);
-    if (st == ST_OK)
-        st = mirror_keep(m, saved, buf_text(&to), ret_error);
-    buf_fini(&to);
-    return st;
+    RETURN_IF_ERROR(create_parents(m, buf_text(&to), ret_error));
+    return mirror_keep(m, saved, buf_text(&to), ret_error);
 }
 
 /* The next phase relies on the moves to and from original/. btrfs can save a later rename without them. */
@@ -268,16 +273,14 @@ static enum status flush_originals(struct mirror *m, struct error *ret_error)
 
 static enum status keep_originals(struct mirror *m, struct error *ret_error)
 {
-    struct buf saved = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf saved = {0};
 
-    for (size_t i = 0; st == ST_OK && i < m->next.change_count; i++) {
+    for (size_t i = 0; i < m->next.change_count; i++) {
         name_saved(i, &saved);
         if (m->next.changes[i].is_foreign && walk_exists(m->state_fd, buf_text(&saved)))
-            st = keep_original(m, buf_text(&saved), &m->next.changes[i], ret_error);
+            RETURN_IF_ERROR(keep_original(m, buf_text(&saved), &m->next.changes[i], ret_error));
     }
-    buf_fini(&saved);
-    return st == ST_OK ? flush_originals(m, ret_error) : st;
+    return flush_originals(m, ret_error);
 }
 
 enum status in_place_commit(struct mirror *m, struct error *ret_error)
@@ -285,49 +288,45 @@ enum status in_place_commit(struct mirror *m, struct error *ret_error)
     enum status st = keep_originals(m, ret_error);
 
     rewind_note_tree(m, MIRROR_DISPLACED);
-    if (st == ST_OK && walk_exists(m->state_fd, SAVED))
-        st = rewind_exists(m) ? mirror_discard(m, SAVED, ret_error) : mirror_replace(m, SAVED, MIRROR_DISPLACED, ret_error);
-    return st == ST_OK ? mirror_discard(m, MIRROR_BUILD, ret_error) : st;
+    RETURN_IF_ERROR(st);
+    if (walk_exists(m->state_fd, SAVED))
+        RETURN_IF_ERROR(rewind_exists(m) ? mirror_discard(m, SAVED, ret_error) : mirror_replace(m, SAVED, MIRROR_DISPLACED, ret_error));
+    return mirror_discard(m, MIRROR_BUILD, ret_error);
 }
 
 /* The revert looks for the originals in saved/, and moves the added files to build/. */
 enum status in_place_uncommit(struct mirror *m, struct error *ret_error)
 {
-    struct buf saved = {0}, name = {0};
-    enum status st = rewind_uncommit(m, SAVED, ret_error);
+    CLEANUP(buf_fini) struct buf saved = {0}, name = {0};
 
-    for (size_t i = 0; st == ST_OK && i < m->next.change_count; i++, loop_yield_if_due(&m->yield)) {
+    RETURN_IF_ERROR(rewind_uncommit(m, SAVED, ret_error));
+    for (size_t i = 0; i < m->next.change_count; i++, loop_yield_if_due(&m->yield)) {
         const struct local_change *c = &m->next.changes[i];
         name_saved(i, &saved);
         buf_clear(&name);
         buf_printf(&name, MIRROR_BUILD "/%s", c->path);
         if (c->kind == CHANGE_ADD)
-            st = create_parents(m, buf_text(&name), ret_error);
+            RETURN_IF_ERROR(create_parents(m, buf_text(&name), ret_error));
         if (!c->is_foreign)
             continue;
         name_kept(m, c, &name);
         if (renameat(m->state_fd, buf_text(&name), m->state_fd, buf_text(&saved)) < 0 && errno != ENOENT)
-            st = mirror_fail(m, "rename", buf_text(&name), ret_error);
+            return mirror_fail(m, "rename", buf_text(&name), ret_error);
     }
-    buf_fini(&saved);
-    buf_fini(&name);
-    return st == ST_OK ? flush_originals(m, ret_error) : st;
+    return flush_originals(m, ret_error);
 }
 
 enum status in_place_switch(struct mirror *m, struct error *ret_error)
 {
-    enum status st = run_changes(m, false, ret_error);
-
-    if (st == ST_OK) /* what remains in build/ was copied for the check */
-        mirror_hide_leftovers(m, true);
-    return st;
+    RETURN_IF_ERROR(run_changes(m, false, ret_error));
+    mirror_hide_leftovers(m, true); /* what remains in build/ was copied for the check */
+    return ST_OK;
 }
 
 enum status in_place_revert(struct mirror *m, struct error *ret_error)
 {
-    enum status st = run_changes(m, true, ret_error);
-
-    return st == ST_OK ? keep_originals(m, ret_error) : st; /* those whose directory has been removed meanwhile */
+    RETURN_IF_ERROR(run_changes(m, true, ret_error));
+    return keep_originals(m, ret_error); /* those whose directory has been removed meanwhile */
 }
 
 /* ---- preparing ---- */
@@ -346,32 +345,28 @@ static const char *find_state_name(const struct manifest *plan)
 static enum status refuse_conflicts(struct mirror *m, const struct manifest *plan, const struct local_change *foreign,
                                     struct error *ret_error)
 {
-    struct buf path = {0}, prefix = {0}, manifest = {0};
+    CLEANUP(buf_fini) struct buf path = {0}, prefix = {0}, manifest = {0};
     const char *reserved = find_state_name(plan);
-    enum status st = ST_OK;
 
     if (reserved)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "%.300s has the name of a state directory of raftctl sync; publish the tree without it",
-                       reserved);
-    else if (mirror_find_claim(m, plan, &path, &prefix, &manifest))
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "%s/%.300s belongs to the raftctl sync of %.200s; rename it in one of the two. If that sync is retired, run "
-                       "raftctl sync --uninstall NAME or, if it has no unit, delete %s; then pass --force",
-                       mirror_dir(m), buf_text(&path), buf_text(&prefix), buf_text(&manifest));
-    else if (foreign && !m->options.is_forced)
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "%s/%.300s was not created by raftctl sync; move it away, rename the published one, or pass --force to replace it",
-                       mirror_dir(m), foreign->path);
-    buf_fini(&path);
-    buf_fini(&prefix);
-    buf_fini(&manifest);
-    return st;
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%.300s has the name of a state directory of raftctl sync; publish the tree without it", reserved);
+    if (mirror_find_claim(m, plan, &path, &prefix, &manifest))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%s/%.300s belongs to the raftctl sync of %.200s; rename it in one of the two. If that sync is retired, run "
+                         "raftctl sync --uninstall NAME or, if it has no unit, delete %s; then pass --force",
+                         mirror_dir(m), buf_text(&path), buf_text(&prefix), buf_text(&manifest));
+    if (foreign && !m->options.is_forced)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%s/%.300s was not created by raftctl sync; move it away, rename the published one, or pass --force to replace it",
+                         mirror_dir(m), foreign->path);
+    return ST_OK;
 }
 
 /* Chooses where each displaced entry will be kept, and drops the restoration of an original that the operator has removed. */
 static void plan_originals(struct mirror *m, struct manifest *plan)
 {
-    struct buf name = {0}, sibling = {0};
+    CLEANUP(buf_fini) struct buf name = {0}, sibling = {0};
     size_t count = 0;
 
     for (struct local_change *c = plan->changes; c < plan->changes + plan->change_count; c++) {
@@ -391,16 +386,15 @@ static void plan_originals(struct mirror *m, struct manifest *plan)
             plan->changes[count++] = *c;
     }
     plan->change_count = count;
-    buf_fini(&name);
-    buf_fini(&sibling);
 }
 
 enum status in_place_prepare(struct mirror *m, struct manifest *plan, struct error *ret_error)
 {
-    enum status st = refuse_conflicts(m, plan, changes_plan(&m->current, plan, m->options.is_forced), ret_error);
+    const struct local_change *foreign = changes_plan(&m->current, plan, m->options.is_forced);
 
+    RETURN_IF_ERROR(refuse_conflicts(m, plan, foreign, ret_error));
     plan_originals(m, plan);
-    if (st == ST_OK && unlinkat(m->state_fd, SAVED, AT_REMOVEDIR) < 0)
-        st = mirror_discard(m, SAVED, ret_error);
-    return st == ST_OK && mkdirat(m->state_fd, SAVED, S_IRWXU) < 0 ? mirror_fail(m, "create", SAVED, ret_error) : st;
+    if (unlinkat(m->state_fd, SAVED, AT_REMOVEDIR) < 0)
+        RETURN_IF_ERROR(mirror_discard(m, SAVED, ret_error));
+    return mkdirat(m->state_fd, SAVED, S_IRWXU) < 0 ? mirror_fail(m, "create", SAVED, ret_error) : ST_OK;
 }

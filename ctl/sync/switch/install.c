@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "ctl/sync/state/kept_tree.h"
 #include "ctl/sync/state/rewind.h"
 #include "ctl/sync/state/scrub.h"
@@ -29,11 +30,9 @@ static enum status restore_dir(struct mirror *m, struct error *ret_error)
 
 static enum status commit(struct mirror *m, struct error *ret_error)
 {
-    enum status st = m->next.layout == LAYOUT_EXCHANGE ? exchange_commit(m, ret_error) : in_place_commit(m, ret_error);
-
-    if (st == ST_OK)
-        rewind_record(m);
-    return st == ST_OK && m->next.is_none ? restore_dir(m, ret_error) : st;
+    RETURN_IF_ERROR(m->next.layout == LAYOUT_EXCHANGE ? exchange_commit(m, ret_error) : in_place_commit(m, ret_error));
+    rewind_record(m);
+    return m->next.is_none ? restore_dir(m, ret_error) : ST_OK;
 }
 
 static enum status perform(struct mirror *m, enum install_step step, const struct hook *reload, struct error *ret_error)
@@ -100,24 +99,25 @@ enum status install_run(struct mirror *m, struct manifest *plan, bool is_final, 
     st = drive(m, reload, &rejection, &failure);
     if (is_idle(m))
         kept_tree_remember(m, &m->next); /* after a commit, this is the displaced version */
-    if (st != ST_OK && rejection.status != ST_OK && m->machine.phase == PHASE_REVERTING)
-        return error_set(ret_error, st, "%s; cannot switch back: %s", rejection.text, failure.text);
-    if (st != ST_OK && rejection.status != ST_OK && !was_empty)
-        return error_set(ret_error, st, "%s; the reload also failed after switching back", rejection.text);
-    if (st != ST_OK && rejection.status == ST_OK && m->machine.phase == PHASE_IDLE && is_final && !was_empty)
-        return error_set(ret_error, st, "%s; the files stay in place, because the previous ones were no better", failure.text);
-    if (st == ST_OK && rejection.status == ST_OK)
+    if (rejection.status != ST_OK) {
+        if (st != ST_OK && m->machine.phase == PHASE_REVERTING)
+            return error_set(ret_error, st, "%s; cannot switch back: %s", rejection.text, failure.text);
+        if (st != ST_OK && !was_empty)
+            return error_set(ret_error, st, "%s; the reload also failed after switching back", rejection.text);
+        *ret_error = rejection;
+        return rejection.status;
+    }
+    if (st == ST_OK)
         return ST_OK;
-    *ret_error = rejection.status != ST_OK ? rejection : failure;
-    return ret_error->status;
+    if (m->machine.phase == PHASE_IDLE && is_final && !was_empty)
+        return error_set(ret_error, st, "%s; the files stay in place, because the previous ones were no better", failure.text);
+    *ret_error = failure;
+    return failure.status;
 }
 
 enum status install_rewind(struct mirror *m, struct manifest *last, const struct hook *reload, struct error *ret_error)
 {
-    enum status st = mirror_discard(m, MIRROR_BUILD, ret_error);
-
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(mirror_discard(m, MIRROR_BUILD, ret_error));
     manifest_swap(&m->next, last);
     m->machine = (struct machine){.phase = PHASE_REWINDING, .needs_reload = true};
     return install_resume(m, reload, ret_error);
@@ -133,14 +133,12 @@ enum status install_resume(struct mirror *m, const struct hook *reload, struct e
 /* A reload that is still due does not stop an update, which may be what the service needs. */
 enum status install_prepare(struct mirror *m, const struct hook *reload, struct error *ret_error)
 {
-    enum status st = mirror_reopen(m, ret_error);
-
-    if (st != ST_OK)
-        return st;
-    if (!is_idle(m))
-        st = install_resume(m, reload, ret_error);
-    if (!is_idle(m))
-        return st;
+    RETURN_IF_ERROR(mirror_reopen(m, ret_error));
+    if (!is_idle(m)) {
+        enum status st = install_resume(m, reload, ret_error);
+        if (!is_idle(m))
+            return st;
+    }
     scrub_if_due(m);
     return ST_OK;
 }
