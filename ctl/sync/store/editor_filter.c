@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/store/editor_filter.h"
 
+#include "common/cleanup.h"
 #include "ctl/rollout/plan/candidate.h"
 #include "ctl/sync/prepare/render.h"
 #include "ctl/tree/note.h"
@@ -48,22 +49,24 @@ struct origin {
 /* Reads the stamps as of the write, because any later entry of a directory replaces its note. */
 static enum status find_note(struct store_view *v, const Mvccpb__KeyValue *file, struct origin *o, struct error *ret_error)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     struct note note = {0};
-    enum status st = ST_OK;
 
     *o = (struct origin){.rev = file->mod_revision};
     v->rev = o->rev;
-    for (struct slice directory = key_of(file); st == ST_OK && !o->has_note && directory.len > 1;) {
+    for (struct slice directory = key_of(file); !o->has_note && directory.len > 1;) {
         const Mvccpb__KeyValue *stamp = NULL;
+        enum status st;
         directory = parent_prefix(directory);
         attributes_stamp_key(directory, &key);
         st = store_view_get(v, buf_slice(&key), &stamp, ret_error);
+        if (st == ST_PERMISSION_DENIED)
+            break;
+        RETURN_IF_ERROR(st);
         o->has_note = stamp && stamp->mod_revision == o->rev && note_decode(stamp, &v->arena, &note);
     }
     o->undone_rev = note.rollback_of ? note.rollback_of : note.revert_of;
-    buf_fini(&key);
-    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+    return ST_OK;
 }
 
 /* Finds the publication that was unconfirmed just before the write. A host that may not read its pending key finds it in a note. */
@@ -72,70 +75,66 @@ static enum status find_unconfirmed(struct store_view *v, struct slice directory
     Etcdserverpb__RangeResponse *r = NULL;
     const Mvccpb__KeyValue *stamp = NULL;
     struct range_args pending = {.rev = o->rev - 1, .limit = 1, .keys_only = true};
-    struct buf from = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf from = {0}, end = {0};
     struct note note;
-    enum status st;
 
     pending_range_of_one(directory, &from, &end);
     pending.key = buf_slice(&from);
     pending.end = buf_slice(&end);
     v->rev = pending.rev;
-    st = store_view_range(v, &pending, &r, ret_error);
-    if (st == ST_OK && r->n_kvs) {
+    RETURN_IF_ERROR(store_view_range(v, &pending, &r, ret_error));
+    if (r->n_kvs) {
         o->undone_rev = r->kvs[0]->mod_revision;
-    } else if (st == ST_OK) {
-        attributes_stamp_key(directory, &from);
-        st = store_view_get(v, buf_slice(&from), &stamp, ret_error);
+        return ST_OK;
     }
+    attributes_stamp_key(directory, &from);
+    RETURN_IF_ERROR(store_view_get(v, buf_slice(&from), &stamp, ret_error));
     if (stamp && note_decode(stamp, &v->arena, &note) && note.pending_key.len)
         o->undone_rev = stamp->mod_revision;
-    buf_fini(&from);
-    buf_fini(&end);
-    return st;
+    return ST_OK;
 }
 
 /* The cluster's rollback at the deadline of --confirm has no note. A file that comes back before that has the same origin. */
 static enum status find_deadline(struct store_view *v, const Mvccpb__KeyValue *file, struct origin *o, struct error *ret_error)
 {
-    enum status st = ST_OK;
-
-    for (struct slice directory = key_of(file); st == ST_OK && !o->undone_rev && directory.len > 1;) {
+    for (struct slice directory = key_of(file); !o->undone_rev && directory.len > 1;) {
+        enum status st;
         directory = parent_prefix(directory);
         st = find_unconfirmed(v, directory, o, ret_error);
+        if (st == ST_PERMISSION_DENIED || st == ST_COMPACTED)
+            break;
+        RETURN_IF_ERROR(st);
     }
-    return st == ST_PERMISSION_DENIED || st == ST_COMPACTED ? ST_OK : st;
+    return ST_OK;
 }
 
 /* A publication deletes the files of an open editor, and its rollback restores them. That does not publish them. */
 static enum status find_origin(struct client *c, const Mvccpb__KeyValue *file, struct origin *o, struct error *ret_error)
 {
-    struct store_view v;
-    enum status st = ST_OK;
+    CLEANUP(store_view_fini) struct store_view v = {0};
 
     store_view_init(&v, c);
-    for (unsigned i = 0; st == ST_OK && file && i < RETURNS_MAX; i++) {
-        st = find_note(&v, file, o, ret_error);
-        if (st == ST_OK && !o->has_note && file->create_revision == file->mod_revision)
-            st = find_deadline(&v, file, o, ret_error);
-        if (st != ST_OK || o->undone_rev < 2 || o->undone_rev > o->rev)
+    for (unsigned i = 0; file && i < RETURNS_MAX; i++) {
+        RETURN_IF_ERROR(find_note(&v, file, o, ret_error));
+        if (!o->has_note && file->create_revision == file->mod_revision)
+            RETURN_IF_ERROR(find_deadline(&v, file, o, ret_error));
+        if (o->undone_rev < 2 || o->undone_rev > o->rev)
             break;
         v.rev = o->undone_rev - 1;
-        st = store_view_get(&v, key_of(file), &file, ret_error);
+        RETURN_IF_ERROR(store_view_get(&v, key_of(file), &file, ret_error));
     }
-    store_view_fini(&v);
-    return st;
+    return ST_OK;
 }
 
 /* Works as shares_revision for a write that the plan no longer has. */
 static bool wrote_several_files(struct filter *f, int64_t rev)
 {
-    struct listing l;
+    CLEANUP(listing_fini) struct listing l = {0};
     size_t count = 0;
 
     f->status = listing_read_since(&l, f->build->client, f->build->mirror->options.prefix, rev, rev, f->error);
     for (size_t i = l.first_file; f->status == ST_OK && i < l.keys.count; i++)
         count += key_is_file(l.keys.list[i]);
-    listing_fini(&l);
     return count > 1;
 }
 
@@ -192,6 +191,5 @@ enum status editor_filter_apply(struct build *b, bool has_render, int64_t applie
     manifest_init(&f.source);
     manifest_drop_editor_files(b->plan, is_wanted, &f);
     manifest_fini(&f.source);
-    b->is_store_error = f.status != ST_OK;
-    return f.status;
+    return build_note_store_status(b, f.status);
 }

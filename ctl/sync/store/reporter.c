@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "ctl/sync/disk/boot_id.h"
 #include "fskeys/request.h"
@@ -57,7 +58,7 @@ static void on_watch_end(void *arg, enum status st, struct slice message, struct
 
 static void hold_name(struct reporter *r, struct slice alive_key, int64_t rev)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     r->alive_rev = rev;
     r->claim_rev = r->claim_rev && r->claim_rev < rev ? r->claim_rev : rev; /* a restore reuses revisions */
@@ -66,21 +67,19 @@ static void hold_name(struct reporter *r, struct slice alive_key, int64_t rev)
     request_watch(&request, alive_key, NO_END, rev + 1, 0);
     r->watch = grpc_stream_open(r->client->channel, PATH_WATCH, false, on_alive_event, on_watch_end, r);
     grpc_stream_send(r->watch, buf_slice(&request));
-    buf_fini(&request);
 }
 
 void reporter_identify(struct reporter *r, int state_fd)
 {
     uint8_t digest[DIGEST_SHA256_BYTES];
     struct stat s = {0};
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     (void)fstat(state_fd, &s);
     buf_printf(&text, "%s %ju %ju", boot_id().text, (uintmax_t)s.st_dev, (uintmax_t)s.st_ino);
     digest_sha256(buf_slice(&text), digest);
     for (size_t i = 0; i < REPORTER_INSTANCE_LEN / 2; i++)
         snprintf(r->instance + 2 * i, 3, "%02x", digest[i]);
-    buf_fini(&text);
 }
 
 void reporter_fini(struct reporter *r)
@@ -113,7 +112,9 @@ struct slice reporter_name(const struct reporter *r)
 
 int64_t reporter_foreign_rev(const struct reporter *r)
 {
-    return buf_len(&r->alias) ? 0 : r->claim_rev ? r->claim_rev : INT64_MAX;
+    if (buf_len(&r->alias))
+        return 0;
+    return r->claim_rev ? r->claim_rev : INT64_MAX;
 }
 
 /* Appends nothing if the user is unknown, as with --token. */
@@ -127,7 +128,7 @@ static void append_user(const struct client *c, struct buf *out)
 
 static void append_user_name(const struct reporter *r, struct buf *out)
 {
-    struct buf user = {0};
+    CLEANUP(buf_fini) struct buf user = {0};
     size_t len, room;
 
     append_user(r->client, &user);
@@ -137,7 +138,6 @@ static void append_user_name(const struct reporter *r, struct buf *out)
     buf_append_byte(out, '~');
     for (const char *at = buf_text(&user); len; len--, at++)
         buf_append_byte(out, *at == '/' ? '_' : (uint8_t)*at);
-    buf_fini(&user);
 }
 
 static bool is_own(const struct reporter *r, const Mvccpb__KeyValue *alive)
@@ -147,52 +147,53 @@ static bool is_own(const struct reporter *r, const Mvccpb__KeyValue *alive)
 
 static bool is_of_other_user(const struct reporter *r, const Mvccpb__KeyValue *alive)
 {
-    struct buf user = {0};
-    bool is_other;
+    CLEANUP(buf_fini) struct buf user = {0};
+    size_t len;
 
+    if (!alive || is_own(r, alive) || !user_of(alive).len)
+        return false;
     append_user(r->client, &user);
-    is_other = alive && !is_own(r, alive) && buf_len(&user) && user_of(alive).len &&
-               !slice_equal(user_of(alive),
-                            slice_of(buf_text(&user), buf_len(&user) < AUTHOR_NAME_BYTES_MAX ? buf_len(&user) : AUTHOR_NAME_BYTES_MAX));
-    buf_fini(&user);
-    return is_other;
+    len = buf_len(&user) < AUTHOR_NAME_BYTES_MAX ? buf_len(&user) : AUTHOR_NAME_BYTES_MAX;
+    return len && !slice_equal(user_of(alive), slice_of(buf_text(&user), len));
 }
 
 static void add_read(const struct reporter *r, struct slice name, const char *suffix, enum txn_branch branch, struct buf *request)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     report_key(r->prefix, name, &key);
     buf_append_text(&key, suffix);
     txn_range(request, branch, &(struct range_args){.key = buf_slice(&key), .authors = true});
-    buf_fini(&key);
 }
 
-/* A failure that does not end the connection is logged with the report, which fails in the same way. */
-enum status reporter_choose_name(struct reporter *r, struct error *ret_error)
+static enum status choose_name(struct reporter *r, struct error *ret_error)
 {
     const Etcdserverpb__TxnResponse *result = NULL;
-    struct buf name = {0}, request = {0};
-    struct arena arena;
-    enum status st;
+    const Mvccpb__KeyValue *holder;
+    CLEANUP(buf_fini) struct buf name = {0}, request = {0};
+    CLEANUP(arena_fini) struct arena arena = {0};
 
-    if (r->has_name)
-        return ST_OK;
     arena_init(&arena);
     append_user_name(r, &name);
     add_read(r, r->host, ROLLOUT_ALIVE_SUFFIX, TXN_THEN, &request);
     add_read(r, buf_slice(&name), ROLLOUT_ALIVE_SUFFIX, TXN_THEN, &request);
     add_read(r, buf_slice(&name), "", TXN_THEN, &request);
-    st = rpc_call(r->client, RPC_TXN, buf_slice(&request), &arena, &result, ret_error);
-    if (st == ST_OK && !buf_len(&r->user_name) && (txn_kv(result, 2) || is_of_other_user(r, txn_kv(result, 0))))
+    RETURN_IF_ERROR(rpc_call(r->client, RPC_TXN, buf_slice(&request), &arena, &result, ret_error));
+    if (!buf_len(&r->user_name) && (txn_kv(result, 2) || is_of_other_user(r, txn_kv(result, 0))))
         buf_append_slice(&r->user_name, buf_slice(&name));
-    if (st == ST_OK) {
-        const Mvccpb__KeyValue *holder = txn_kv(result, buf_len(&r->user_name) ? 1 : 0);
-        r->claim_rev = !is_own(r, holder) ? 0 : r->claim_rev ? r->claim_rev : holder->mod_revision;
-    }
-    arena_fini(&arena);
-    buf_fini(&name);
-    buf_fini(&request);
+    holder = txn_kv(result, buf_len(&r->user_name) ? 1 : 0);
+    if (!is_own(r, holder))
+        r->claim_rev = 0;
+    else if (!r->claim_rev)
+        r->claim_rev = holder->mod_revision;
+    return ST_OK;
+}
+
+/* A failure that does not end the connection is logged with the report, which fails in the same way. */
+enum status reporter_choose_name(struct reporter *r, struct error *ret_error)
+{
+    enum status st = r->has_name ? ST_OK : choose_name(r, ret_error);
+
     return st == ST_DEADLINE || status_grpc_code(st) == GRPC_UNAVAILABLE ? st : ST_OK;
 }
 
@@ -204,49 +205,59 @@ static void append_alias(const struct reporter *r, struct buf *out)
 
 bool reporter_is_alias_suffix(struct slice suffix, struct slice user)
 {
-    bool is_alias = slice_strip_prefix(&suffix, slice_of_text("~")) && suffix.len == ALIAS_DIGITS && !slice_equal(suffix, user);
-
-    for (size_t i = 0; is_alias && i < suffix.len; i++)
-        is_alias = isxdigit(suffix.data[i]);
-    return is_alias;
+    if (!slice_strip_prefix(&suffix, slice_of_text("~")) || suffix.len != ALIAS_DIGITS || slice_equal(suffix, user))
+        return false;
+    for (size_t i = 0; i < suffix.len; i++)
+        if (!isxdigit(suffix.data[i]))
+            return false;
+    return true;
 }
 
 /* ---- reports ---- */
 
 static void add_puts(const struct reporter *r, struct slice name, struct slice value, bool is_ephemeral, struct buf *request)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     report_key(r->prefix, name, &key);
     txn_put(request, TXN_THEN, buf_slice(&key), value, is_ephemeral ? r->lease.id : 0);
     buf_append_text(&key, ROLLOUT_ALIVE_SUFFIX);
     if (!r->has_name)
         txn_put(request, TXN_THEN, buf_slice(&key), slice_of_text(r->instance), r->lease.id);
-    buf_fini(&key);
 }
 
 static enum status put_as_alias(struct reporter *r, struct slice value, struct error *ret_error)
 {
-    struct buf request = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
 
     buf_clear(&r->alias);
     append_alias(r, &r->alias);
     r->alive_rev = 0;
     add_puts(r, buf_slice(&r->alias), value, true, &request);
-    st = rpc_send(r->client, RPC_TXN, buf_slice(&request), ret_error);
-    buf_fini(&request);
-    return st;
+    return rpc_send(r->client, RPC_TXN, buf_slice(&request), ret_error);
+}
+
+/* Prepares the next attempt after the alive key was not as expected. Returns false if the name stays with its holder. */
+static bool prepare_retry(struct reporter *r, const Mvccpb__KeyValue *holder)
+{
+    bool yields = !buf_len(&r->user_name) && is_of_other_user(r, holder);
+
+    give_up_name(r);
+    if (yields)
+        append_user_name(r, &r->user_name);
+    if (holder && !is_own(r, holder))
+        r->claim_rev = 0;
+    r->alive_rev = holder && !yields ? holder->mod_revision : 0;
+    return !holder || yields || !r->has_reported || is_own(r, holder);
 }
 
 /* *ret_is_done is false if the alive key was not as expected, but may be taken. */
 static enum status try_put(struct reporter *r, struct slice value, bool *ret_is_done, struct error *ret_error)
 {
-    struct buf alive = {0}, alias = {0}, request = {0};
+    CLEANUP(buf_fini) struct buf alive = {0}, alias = {0}, request = {0};
     const Etcdserverpb__TxnResponse *result = NULL;
     bool claims = !r->has_name;
-    struct arena arena;
-    enum status st;
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
     report_key(r->prefix, reporter_own_name(r), &alive);
@@ -257,53 +268,42 @@ static enum status try_put(struct reporter *r, struct slice value, bool *ret_is_
     if (claims) /* the alias may also be left from before a restart */
         report_add_deletes(r->prefix, buf_slice(&alias), &request);
     add_read(r, reporter_own_name(r), ROLLOUT_ALIVE_SUFFIX, TXN_ELSE, &request);
-    st = rpc_call(r->client, RPC_TXN, buf_slice(&request), &arena, &result, ret_error);
-    *ret_is_done = true;
-    if (st == ST_OK && !result->succeeded) {
-        const Mvccpb__KeyValue *holder = txn_kv(result, 0);
-        bool yields = !buf_len(&r->user_name) && is_of_other_user(r, holder);
-        give_up_name(r);
-        if (yields)
-            append_user_name(r, &r->user_name);
-        if (holder && !is_own(r, holder))
-            r->claim_rev = 0;
-        r->alive_rev = holder && !yields ? holder->mod_revision : 0;
-        *ret_is_done = holder && !yields && r->has_reported && !is_own(r, holder);
-        st = *ret_is_done ? put_as_alias(r, value, ret_error) : ST_OK;
-    } else if (st == ST_OK && claims) {
-        hold_name(r, buf_slice(&alive), result->header->revision);
+    RETURN_IF_ERROR(rpc_call(r->client, RPC_TXN, buf_slice(&request), &arena, &result, ret_error));
+    if (!result->succeeded) {
+        *ret_is_done = !prepare_retry(r, txn_kv(result, 0));
+        return *ret_is_done ? put_as_alias(r, value, ret_error) : ST_OK;
     }
-    arena_fini(&arena);
-    buf_fini(&alive);
-    buf_fini(&alias);
-    buf_fini(&request);
-    return st;
+    if (claims)
+        hold_name(r, buf_slice(&alive), result->header->revision);
+    *ret_is_done = true;
+    return ST_OK;
 }
 
 static enum status put_report(struct reporter *r, const struct report *report, struct error *ret_error)
 {
     struct report stamped = *report;
-    struct buf value = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf value = {0};
 
     stamped.cluster_id = r->lease.cluster_id;
     report_encode(&stamped, &value);
     for (bool is_done = false; !is_done;)
-        st = try_put(r, buf_slice(&value), &is_done, ret_error);
-    buf_fini(&value);
-    return st;
+        RETURN_IF_ERROR(try_put(r, buf_slice(&value), &is_done, ret_error));
+    return ST_OK;
+}
+
+static enum status put_with_new_lease(struct reporter *r, const struct report *report, struct error *ret_error)
+{
+    reporter_stop(r);
+    RETURN_IF_ERROR(lease_keeper_grant(&r->lease, r->client, r->ttl_s, ret_error));
+    return put_report(r, report, ret_error);
 }
 
 enum status reporter_send(struct reporter *r, const struct report *report, struct error *ret_error)
 {
     enum status st = r->lease.id && !r->lease.was_refused ? put_report(r, report, ret_error) : ST_LEASE_NOT_FOUND;
 
-    if (st == ST_LEASE_NOT_FOUND) {
-        reporter_stop(r);
-        st = lease_keeper_grant(&r->lease, r->client, r->ttl_s, ret_error);
-        if (st == ST_OK)
-            st = put_report(r, report, ret_error);
-    }
+    if (st == ST_LEASE_NOT_FOUND)
+        st = put_with_new_lease(r, report, ret_error);
     if (st != ST_OK)
         reporter_stop(r);
     return st == ST_PERMISSION_DENIED ? report_explain_denial(r->prefix, ret_error) : st;

@@ -32,11 +32,9 @@ static bool watches_parents(const struct trigger *t)
 /* The other files of a signed parent can change the verdict, but their revisions are not those of the tree. */
 static bool is_of_parent(const struct trigger *t, struct slice key)
 {
-    struct buf owner = {0};
-    bool is_outside = watches_parents(t) && !slice_has_prefix(attributes_owner_key(key, &owner) ? buf_slice(&owner) : key, t->prefix);
+    CLEANUP(buf_fini) struct buf owner = {0};
 
-    buf_fini(&owner);
-    return is_outside;
+    return watches_parents(t) && !slice_has_prefix(attributes_owner_key(key, &owner) ? buf_slice(&owner) : key, t->prefix);
 }
 
 static bool is_call(const struct trigger *t, const Etcdserverpb__WatchResponse *w)
@@ -86,21 +84,19 @@ static void on_end(void *arg, enum status st, struct slice message, struct slice
 
 static void watch_range(struct trigger *t, struct slice from, struct slice end)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     request_watch(&request, from, end, 0, is_of_tree(from) ? WATCH_KEYS_ONLY : 0);
     grpc_stream_send(t->stream, buf_slice(&request));
-    buf_fini(&request);
 }
 
 static void send_watch(struct trigger *t, struct slice key, bool is_prefix)
 {
-    struct buf end = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
 
     if (is_prefix)
         ns_prefix_end(key, &end);
     watch_range(t, key, buf_slice(&end));
-    buf_fini(&end);
 }
 
 /* Returns the number of watches. */

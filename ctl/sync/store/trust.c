@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "ctl/rollout/plan/candidate.h"
@@ -25,12 +26,12 @@ void trust_fini(struct trust *t)
 enum status trust_check_setup(const struct trust *t, struct error *ret_error)
 {
     struct verification ignored;
-    enum status st;
 
     if (!t->allowed_signers)
         return ST_OK;
-    st = verification_run(&(struct signer_policy){.allowed_signers = t->allowed_signers}, slice_of(NULL, 0), &ignored, ret_error);
-    return st == ST_OK ? ssh_keygen_probe(ret_error) : st;
+    RETURN_IF_ERROR(
+        verification_run(&(struct signer_policy){.allowed_signers = t->allowed_signers}, slice_of(NULL, 0), &ignored, ret_error));
+    return ssh_keygen_probe(ret_error);
 }
 
 /* ---- comparing a plan with the signed manifest ---- */
@@ -38,13 +39,12 @@ enum status trust_check_setup(const struct trust *t, struct error *ret_error)
 /* Appends what precedes the paths of the directory `prefix` in the signed manifest: nothing, or its own path and a '/'. */
 static void append_base(const struct manifest *files, struct slice prefix, struct buf *out)
 {
-    struct buf top = {0};
+    CLEANUP(buf_fini) struct buf top = {0};
 
     ns_path_of(files->prefix, slice_of_text("/"), &top);
     ns_path_of(prefix, slice_of_text("/"), out);
     buf_consume(out, buf_len(&top) - strlen(MANIFEST_EMPTY_NAME));
     out->end -= strlen(MANIFEST_EMPTY_NAME);
-    buf_fini(&top);
 }
 
 /* The file %value of a subdirectory is a key outside its prefix, which a sync of that subdirectory does not install. */
@@ -102,24 +102,31 @@ static bool is_signed(void *arg, const struct manifest_entry *e)
     return find_signed(l->files, l->base, e->path, l->scratch) != NULL;
 }
 
+static bool bind_entries(struct manifest *plan, struct slice prefix, enum bind_scope scope, const struct manifest *files)
+{
+    CLEANUP(buf_fini) struct buf base = {0}, scratch = {0};
+
+    if (!slice_has_prefix(prefix, files->prefix))
+        return false;
+    append_base(files, prefix, &base);
+    if (scope == BIND_LISTING)
+        manifest_drop_editor_files(plan, is_signed, &(struct signed_lookup){files, buf_slice(&base), &scratch});
+    if (scope != BIND_PART && plan->count != 1 + count_below(files, buf_slice(&base)))
+        return false;
+    for (size_t i = 0; i < plan->count; i++) {
+        if (i >= 2 && strcmp(plan->entries[i - 1].path, plan->entries[i].path) >= 0)
+            return false;
+        if (!bind_entry(&plan->entries[i], find_signed(files, buf_slice(&base), plan->entries[i].path, &scratch)))
+            return false;
+    }
+    return true;
+}
+
 /* The plan may come from another listing than the signed manifest did. It must have the same entries. */
 static enum status bind_plan(struct manifest *plan, struct slice prefix, enum bind_scope scope, const struct manifest *files,
                              struct error *ret_error)
 {
-    struct buf base = {0}, scratch = {0};
-    bool is_equal = slice_has_prefix(prefix, files->prefix);
-
-    if (is_equal)
-        append_base(files, prefix, &base);
-    if (is_equal && scope == BIND_LISTING)
-        manifest_drop_editor_files(plan, is_signed, &(struct signed_lookup){files, buf_slice(&base), &scratch});
-    is_equal = is_equal && (scope == BIND_PART || plan->count == 1 + count_below(files, buf_slice(&base)));
-    for (size_t i = 0; is_equal && i < plan->count; i++)
-        is_equal = (i < 2 || strcmp(plan->entries[i - 1].path, plan->entries[i].path) < 0) &&
-                   bind_entry(&plan->entries[i], find_signed(files, buf_slice(&base), plan->entries[i].path, &scratch));
-    buf_fini(&base);
-    buf_fini(&scratch);
-    if (!is_equal)
+    if (!bind_entries(plan, prefix, scope, files))
         return signed_tree_fail_altered(prefix, "its files are not those of the signed directory; publish all of that with --sign",
                                         ret_error);
     manifest_adopt_signature(plan, files);
@@ -185,8 +192,8 @@ enum status trust_verify(struct trust *t, const struct trust_query *q, struct bu
                                  .doubts_known = !b->is_continuous,
                                  .omits_editor_files = true};
     int64_t start_s = clock_wall_ns() / NS_PER_S;
-    struct signed_tree tree;
-    struct arena arena;
+    CLEANUP(arena_fini) struct arena arena = {0};
+    CLEANUP(signed_tree_fini) struct signed_tree tree = {0};
     struct error ignored; /* without the file, sync reads more, and does not render without the store */
     enum status st;
 
@@ -199,19 +206,17 @@ enum status trust_verify(struct trust *t, const struct trust_query *q, struct bu
     query.policy.accepts_checks = q->is_check_only && q->lease; /* only a candidate, and not the tree of the store */
     st = signed_tree_read(&tree, &query, ret_error);
     b->is_store_error = tree.is_store_error;
-    if (st == ST_OK)
-        st = bind_plan(b->plan, q->prefix, BIND_LISTING, &tree.files, ret_error);
     if (!q->is_check_only)
         t->scope = tree.scope;
-    if (st == ST_OK && !q->is_check_only) {
-        memcpy(t->signature, tree.files.signature.data, tree.files.signature.len);
-        t->signature_len = tree.files.signature.len;
-        t->verified_s = start_s;
-        save_verified(t, b->mirror, &tree.files);
-    }
-    signed_tree_fini(&tree);
-    arena_fini(&arena);
-    return st;
+    RETURN_IF_ERROR(st);
+    RETURN_IF_ERROR(bind_plan(b->plan, q->prefix, BIND_LISTING, &tree.files, ret_error));
+    if (q->is_check_only)
+        return ST_OK;
+    memcpy(t->signature, tree.files.signature.data, tree.files.signature.len);
+    t->signature_len = tree.files.signature.len;
+    t->verified_s = start_s;
+    save_verified(t, b->mirror, &tree.files);
+    return ST_OK;
 }
 
 void trust_end_update(struct trust *t, struct mirror *m, bool has_run, bool is_proven)
@@ -243,17 +248,15 @@ enum status trust_check_return(const struct trust *t, struct mirror *m, const st
 enum status trust_note_first(const struct trust *t, struct mirror *m, struct error *ret_error)
 {
     const struct timespec now = {.tv_sec = clock_wall_ns() / NS_PER_S};
-    enum status st = ST_OK;
-    int fd;
+    CLEANUP(close_cleanup) int fd = -1;
 
     if (!t->allowed_signers)
         return ST_OK;
     unlinkat(m->state_fd, FIRST, 0); /* it may belong to an earlier user ID of the container */
     fd = openat(m->state_fd, FIRST, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, S_IRUSR | S_IWUSR);
     if (fd < 0 || futimens(fd, (const struct timespec[]){now, now}) < 0)
-        st = mirror_fail(m, "write", FIRST, ret_error);
-    walk_close(fd);
-    return st;
+        return mirror_fail(m, "write", FIRST, ret_error);
+    return ST_OK;
 }
 
 bool trust_may_remove_first(const struct trust *t, struct mirror *m)
@@ -271,22 +274,19 @@ bool trust_may_remove_first(const struct trust *t, struct mirror *m)
 enum status trust_verify_source(const struct trust *t, struct mirror *m, struct slice prefix, struct manifest *source,
                                 struct error *ret_error)
 {
-    struct manifest files;
-    enum status st;
+    CLEANUP(manifest_fini) struct manifest files = {0};
+    struct signer_policy policy;
 
     manifest_set_signer(source, slice_of(NULL, 0));
     if (!t->allowed_signers)
         return ST_OK;
     manifest_init(&files);
-    st = mirror_load(m, VERIFIED, &files, ret_error);
-    if (st == ST_OK && !files.count)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "the fetched tree was never verified, so sync needs the store to render it");
-    if (st == ST_OK) {
-        const struct signer_policy policy = load_policy(t, m, &files, &files.arena);
-        st = signed_tree_reverify(&files, &policy, ret_error);
-    }
-    if (st == ST_OK && bind_plan(source, prefix, m->layout == LAYOUT_FILE ? BIND_PART : BIND_WHOLE, &files, ret_error) != ST_OK)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "the fetched tree is not the last verified one, so sync needs the store to render it");
-    manifest_fini(&files);
-    return st;
+    RETURN_IF_ERROR(mirror_load(m, VERIFIED, &files, ret_error));
+    if (!files.count)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "the fetched tree was never verified, so sync needs the store to render it");
+    policy = load_policy(t, m, &files, &files.arena);
+    RETURN_IF_ERROR(signed_tree_reverify(&files, &policy, ret_error));
+    if (bind_plan(source, prefix, m->layout == LAYOUT_FILE ? BIND_PART : BIND_WHOLE, &files, ret_error) != ST_OK)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "the fetched tree is not the last verified one, so sync needs the store to render it");
+    return ST_OK;
 }

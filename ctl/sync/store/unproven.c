@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/store/unproven.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "ctl/config/rollback.h"
 #include "ctl/rollout/plan/plan_store.h"
@@ -60,7 +61,7 @@ static bool has_key_of(const struct listing *l, int64_t rev)
 /* The period has a margin, so that the host asks the store only after the deadline. */
 static void read_note(struct unproven *u, const struct listing *l, size_t denied_len)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     const Mvccpb__KeyValue *stamp = note_find_pending(l, &key);
     struct slice directory;
     int64_t seconds;
@@ -71,22 +72,24 @@ static void read_note(struct unproven *u, const struct listing *l, size_t denied
         u->period_ns = seconds * NS_PER_S + UNPROVEN_GRACE_NS;
         u->is_blind = true;
     }
-    buf_fini(&key);
 }
 
 /* Of the unconfirmed publications that have changed this tree, it takes the oldest. */
 static enum status read_pending(struct unproven *u, struct client *c, struct slice prefix, const struct listing *l, struct error *ret_error)
 {
-    struct key_set k;
+    CLEANUP(key_set_fini) struct key_set k = {0};
     struct slice top;
-    size_t denied_len; /* of the lowest directory whose pending keys the user may not read, or 0 */
+    size_t denied_len = 0; /* of the lowest directory whose pending keys the user may not read, or 0 */
     enum status st;
 
     key_set_init(&k);
     k.rev = l->version.read_rev;
     k.is_keys_only = true;
     st = rollback_read_overlapping(c, prefix, &k, &top, ret_error);
-    denied_len = st == ST_PERMISSION_DENIED ? prefix.len : st == ST_OK && top.len > 1 ? parent_prefix(top).len : 0;
+    if (st == ST_PERMISSION_DENIED)
+        denied_len = prefix.len;
+    else if (st == ST_OK && top.len > 1)
+        denied_len = parent_prefix(top).len;
     for (size_t i = 0; i < k.count; i++) {
         const Mvccpb__KeyValue *kv = k.list[i];
         struct slice directory;
@@ -101,7 +104,6 @@ static enum status read_pending(struct unproven *u, struct client *c, struct sli
     }
     if (denied_len && !u->marker.rev)
         read_note(u, l, denied_len);
-    key_set_fini(&k);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
@@ -115,12 +117,11 @@ void unproven_drop_marker(struct unproven *u)
 enum status unproven_read(struct unproven *u, struct client *c, struct slice prefix, struct slice host, struct listing *l,
                           struct error *ret_error)
 {
-    enum status st;
-
     unproven_fini(u);
     *u = (struct unproven){.asked_ns = clock_monotonic_ns()};
-    st = host.len ? read_candidate(u, c, prefix, host, l, ret_error) : ST_OK;
-    return st == ST_OK && !u->is_candidate && l->keys.is_raftd ? read_pending(u, c, prefix, l, ret_error) : st;
+    if (host.len)
+        RETURN_IF_ERROR(read_candidate(u, c, prefix, host, l, ret_error));
+    return !u->is_candidate && l->keys.is_raftd ? read_pending(u, c, prefix, l, ret_error) : ST_OK;
 }
 
 enum status unproven_recheck(struct unproven *u, struct client *c, bool *ret_is_unchanged, struct error *ret_error)
@@ -128,31 +129,27 @@ enum status unproven_recheck(struct unproven *u, struct client *c, bool *ret_is_
     const struct watched_key *keys[] = {&u->ticket, &u->marker, &u->keep};
     int64_t start_ns = clock_monotonic_ns();
     bool is_unchanged = true;
-    enum status st = ST_OK;
 
-    for (size_t i = 0; st == ST_OK && i < sizeof keys / sizeof(void *); i++) {
-        struct key_set k;
+    for (size_t i = 0; i < sizeof keys / sizeof(void *); i++) {
+        CLEANUP(key_set_fini) struct key_set k = {0};
         key_set_init(&k);
         k.is_keys_only = true;
         if (buf_len(&keys[i]->key))
-            st = key_set_read(&k, c, buf_slice(&keys[i]->key), NO_END, ret_error);
+            RETURN_IF_ERROR(key_set_read(&k, c, buf_slice(&keys[i]->key), NO_END, ret_error));
         is_unchanged &= keys[i]->rev == (k.count ? k.list[0]->mod_revision : 0);
-        key_set_fini(&k);
     }
-    if (st == ST_OK && is_unchanged)
+    if (is_unchanged)
         u->asked_ns = start_ns;
-    if (st == ST_OK)
-        *ret_is_unchanged = is_unchanged;
-    return st;
+    *ret_is_unchanged = is_unchanged;
+    return ST_OK;
 }
 
 enum status unproven_was_kept(struct client *c, struct slice prefix, int64_t rev, int64_t at, bool *ret_was_kept, struct error *ret_error)
 {
-    struct listing l;
+    CLEANUP(listing_fini) struct listing l = {0};
     enum status st = listing_read_since(&l, c, prefix, rev, at, ret_error);
 
     *ret_was_kept = st == ST_OK && listing_has_write(&l, rev);
-    listing_fini(&l);
     return st == ST_COMPACTED ? ST_OK : st;
 }
 
@@ -160,8 +157,7 @@ enum status unproven_was_replaced(struct client *c, struct slice prefix, const s
                                   struct error *ret_error)
 {
     const Mvccpb__KeyValue *last = listing_find_last_write(l);
-    struct key_set k;
-    enum status st;
+    CLEANUP(key_set_fini) struct key_set k = {0};
 
     *ret_was_replaced = false;
     if (!last || note_find_rolled_back(l, rev) || note_reverts(l, rev))
@@ -169,28 +165,25 @@ enum status unproven_was_replaced(struct client *c, struct slice prefix, const s
     key_set_init(&k);
     k.rev = l->version.read_rev;
     k.is_keys_only = k.has_authors = true;
-    st = key_set_read(&k, c, key_of(last), NO_END, ret_error);
-    if (st == ST_OK && k.count && k.list[0]->author) /* a rollback by the cluster has none */
-        st = unproven_was_kept(c, prefix, rev, last->mod_revision - 1, ret_was_replaced, ret_error);
-    key_set_fini(&k);
-    return st;
+    RETURN_IF_ERROR(key_set_read(&k, c, key_of(last), NO_END, ret_error));
+    if (k.count && k.list[0]->author) /* a rollback by the cluster has none */
+        RETURN_IF_ERROR(unproven_was_kept(c, prefix, rev, last->mod_revision - 1, ret_was_replaced, ret_error));
+    return ST_OK;
 }
 
 /* The record of a rollout is written before its plans, and no other rollout of these files can begin until it ends. */
 enum status unproven_was_promoted(struct client *c, struct slice prefix, int64_t plan_id, bool *ret_was_promoted, struct error *ret_error)
 {
-    bool was_promoted = false, is_last = false;
-    enum status st = ST_OK;
+    bool was_promoted = false;
 
-    for (; st == ST_OK && !is_last; prefix = parent_prefix(prefix)) {
-        struct records rs;
-        st = records_read(&rs, c, prefix, 0, ret_error);
+    for (;; prefix = parent_prefix(prefix)) {
+        CLEANUP(records_fini) struct records rs = {0};
+        RETURN_IF_ERROR(records_read(&rs, c, prefix, 0, ret_error));
         for (const struct record *r = rs.list; r < rs.list + rs.count; r++)
             was_promoted |= r->id < plan_id && plan_id < r->rev && !r->undone_rev;
-        is_last = was_promoted || rs.is_denied || prefix.len == 1;
-        records_fini(&rs);
+        if (was_promoted || rs.is_denied || prefix.len == 1)
+            break;
     }
-    if (st == ST_OK)
-        *ret_was_promoted = was_promoted;
-    return st;
+    *ret_was_promoted = was_promoted;
+    return ST_OK;
 }
