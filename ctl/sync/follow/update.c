@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/follow/update.h"
 
+#include "common/cleanup.h"
 #include "ctl/rollout/plan/keep_lease.h"
 #include "ctl/rollout/plan/plan_store.h"
 #include "ctl/sync/follow/deploy.h"
@@ -32,35 +33,41 @@ struct slice update_prefix(const struct updater *u)
     return u->mirror->layout == LAYOUT_FILE && file_key(u).len ? parent_prefix(file_key(u)) : u->mirror->options.prefix;
 }
 
-/*
- * If PATH is both a key and a directory, it is the directory. A user with access to a directory need not have any to the key. A file that was
- * never installed decides nothing for good, or a stray key would lock the host out.
- */
+/* Sets u->is_file_assumed. If PATH is both a key and a directory, it is the directory. */
+static enum status look_for_file(struct updater *u, struct error *ret_error)
+{
+    CLEANUP(key_set_fini) struct key_set keys = {0};
+    size_t file_count;
+
+    key_set_init(&keys);
+    keys.is_keys_only = true;
+    RETURN_IF_ERROR(key_set_read(&keys, u->client, file_key(u), slice_of(NULL, 0), ret_error));
+    file_count = keys.count;
+    if (!file_count && !u->is_file_assumed)
+        return ST_OK;
+    RETURN_IF_ERROR(listing_read_prefix(&keys, u->client, u->mirror->options.prefix, ret_error));
+    u->is_file_assumed = keys.count == file_count;
+    return ST_OK;
+}
+
+/* A file that was never installed decides nothing for good, or a stray key would lock the host out. */
 enum status update_find_layout(struct updater *u, struct slice *ret_key, struct error *ret_error)
 {
     struct mirror *m = u->mirror;
-    struct key_set keys;
-    size_t file_count;
     enum status st;
 
     *ret_key = slice_of(NULL, 0);
     u->is_file_assumed &= !m->current.count && m->machine.phase == PHASE_IDLE;
     if ((m->layout != LAYOUT_UNKNOWN && !u->is_file_assumed) || !file_key(u).len)
         return ST_OK;
-    key_set_init(&keys);
-    keys.is_keys_only = true;
-    st = key_set_read(&keys, u->client, file_key(u), slice_of(NULL, 0), ret_error);
-    file_count = keys.count;
-    if (st == ST_OK && (file_count || u->is_file_assumed))
-        st = listing_read_prefix(&keys, u->client, m->options.prefix, ret_error);
-    if (st == ST_OK) {
-        u->is_file_assumed = (file_count || u->is_file_assumed) && keys.count == file_count;
-        m->layout = u->is_file_assumed ? LAYOUT_FILE : LAYOUT_UNKNOWN;
-    }
-    if (st == ST_OK && !u->is_file_assumed)
+    st = look_for_file(u, ret_error);
+    if (st == ST_PERMISSION_DENIED) /* a user with access to a directory need not have any to the key */
+        return ST_OK;
+    RETURN_IF_ERROR(st);
+    m->layout = u->is_file_assumed ? LAYOUT_FILE : LAYOUT_UNKNOWN;
+    if (!u->is_file_assumed)
         *ret_key = file_key(u);
-    key_set_fini(&keys);
-    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+    return ST_OK;
 }
 
 /* ---- planning ---- */
@@ -76,7 +83,7 @@ static enum status read_listing(struct updater *u, struct listing *l, struct err
 /* An absent tree is more likely a typing error or an accident than a wish for an empty directory. */
 static enum status reject_absent(struct mirror *m, struct error *ret_error)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     key_to_path(m->options.prefix, &path);
     if (m->layout == LAYOUT_FILE)
@@ -85,7 +92,6 @@ static enum status reject_absent(struct mirror *m, struct error *ret_error)
     else
         error_set(ret_error, ST_NOT_FOUND, "%s is not a directory in the store; check PATH, or publish it%s", buf_text(&path),
                   m->layout == LAYOUT_UNKNOWN ? "" : "; if it is one file, give the local file instead of its directory");
-    buf_fini(&path);
     return ST_NOT_FOUND;
 }
 
@@ -102,50 +108,67 @@ static enum status select_file(struct updater *u, struct manifest *plan, struct 
     return reject_absent(u->mirror, ret_error);
 }
 
+static enum status plan_and_verify(struct updater *u, const struct listing *l, int64_t lease, bool is_check_only, struct build *b,
+                                   struct error *ret_error)
+{
+    if (l->first_file >= l->keys.count)
+        return reject_absent(u->mirror, ret_error);
+    RETURN_IF_ERROR(manifest_plan(b->plan, l, update_prefix(u), ret_error));
+    b->plan->prefix = u->mirror->options.prefix;
+    if (!u->trust.allowed_signers)
+        RETURN_IF_ERROR(editor_filter_apply(b, *u->render.command, u->applied_read_rev, ret_error));
+    return trust_verify(&u->trust, &(struct trust_query){l, &u->listings, update_prefix(u), lease, is_check_only}, b, ret_error);
+}
+
 /* Every tree of the store and every candidate passes here before anything is fetched. `lease` is that of a candidate's plan. */
 static enum status make_plan(struct updater *u, const struct listing *l, int64_t lease, bool is_check_only, struct build *b,
                              struct error *ret_error)
 {
     struct mirror *m = u->mirror;
-    struct manifest *plan = b->plan;
-    enum status st = l->first_file < l->keys.count ? manifest_plan(plan, l, update_prefix(u), ret_error) : reject_absent(m, ret_error);
+    enum status st = plan_and_verify(u, l, lease, is_check_only, b, ret_error);
 
-    plan->prefix = m->options.prefix;
-    if (st == ST_OK && !u->trust.allowed_signers)
-        st = editor_filter_apply(b, *u->render.command, u->applied_read_rev, ret_error);
-    if (st == ST_OK)
-        st = trust_verify(&u->trust, &(struct trust_query){l, &u->listings, update_prefix(u), lease, is_check_only}, b, ret_error);
-    u->doubts_listings |= st != ST_OK && !b->is_store_error && !lease;
-    if (st == ST_OK && m->layout == LAYOUT_UNKNOWN)
+    if (st != ST_OK) {
+        u->doubts_listings |= !b->is_store_error && !lease;
+        return st;
+    }
+    if (m->layout == LAYOUT_UNKNOWN)
         m->layout = m->options.is_in_place ? LAYOUT_IN_PLACE : LAYOUT_EXCHANGE;
-    return st == ST_OK && m->layout == LAYOUT_FILE ? select_file(u, plan, ret_error) : st;
+    return m->layout == LAYOUT_FILE ? select_file(u, b->plan, ret_error) : ST_OK;
 }
 
 /* ---- applying ---- */
 
-/* Sets b->is_changed. `name` is the directory that holds b->plan. */
+/* Deploys what the render command has made of b->plan, and copies the results to `b`. */
+static enum status deploy_output(struct updater *u, struct build *b, struct manifest *output, enum deploy_mode mode,
+                                 struct error *ret_error)
+{
+    CLEANUP(close_cleanup) int fd = walk_open_dir(u->mirror->state_fd, MIRROR_RENDERED);
+    struct build rendered = {
+        .mirror = u->mirror, .plan = output, .read_rev = b->read_rev, .is_on_trial = b->is_on_trial, .keeps_changes = b->keeps_changes};
+
+    if (fd < 0)
+        return mirror_fail(u->mirror, "open", MIRROR_RENDERED, ret_error);
+    rendered.rendered_fd = fd;
+    output->prefix = u->mirror->options.prefix;
+    RETURN_IF_ERROR(deploy_run(&rendered, mode, &u->check, &u->reload, ret_error));
+    b->is_changed = rendered.is_changed;
+    b->is_repair = rendered.is_repair;
+    b->keeps_changes = rendered.keeps_changes;
+    return ST_OK;
+}
+
+/* On success, it sets b->is_changed. `name` is the directory that holds b->plan. */
 static enum status render_and_deploy(struct updater *u, struct build *b, const char *name, enum deploy_mode mode, struct error *ret_error)
 {
-    struct manifest output;
-    struct build rendered = {
-        .mirror = u->mirror, .plan = &output, .read_rev = b->read_rev, .is_on_trial = b->is_on_trial, .keeps_changes = b->keeps_changes};
+    CLEANUP(manifest_fini) struct manifest output = {0};
     struct error ignored;
     enum status st;
 
     manifest_init(&output);
     st = render_run(&u->render, u->mirror, name, b->plan, &output, ret_error);
-    output.prefix = u->mirror->options.prefix;
-    rendered.rendered_fd = walk_open_dir(u->mirror->state_fd, MIRROR_RENDERED);
-    if (st == ST_OK && rendered.rendered_fd < 0)
-        st = mirror_fail(u->mirror, "open", MIRROR_RENDERED, ret_error);
     if (st == ST_OK)
-        st = deploy_run(&rendered, mode, &u->check, &u->reload, ret_error);
-    walk_close(rendered.rendered_fd);
+        st = deploy_output(u, b, &output, mode, ret_error);
     (void)!mirror_discard(u->mirror, MIRROR_RENDERED, &ignored); /* or before the command runs again */
-    manifest_fini(&output);
-    b->is_changed = rendered.is_changed;
-    b->is_repair = rendered.is_repair;
-    b->keeps_changes = rendered.keeps_changes;
     return st;
 }
 
@@ -167,24 +190,22 @@ static void unmark_proven(struct manifest *current)
 static enum status mark_proven(struct updater *u, const struct listing *l, struct build *b, struct error *ret_error)
 {
     struct mirror *m = u->mirror;
-    struct manifest proven;
+    CLEANUP(manifest_fini) struct manifest proven = {0};
     bool has_originals = false, was_promoted = false;
-    enum status st = ST_OK;
 
     for (size_t i = 1; i < m->current.count; i++)
         has_originals |= m->current.entries[i].original != 0;
     if (!has_originals || !ends_trial(u) || note_reverts(l, u->trial.proven_rev))
         return ST_OK;
     if (u->trial.is_candidate)
-        st = unproven_was_promoted(u->client, update_prefix(u), u->trial.id, &was_promoted, ret_error);
-    b->is_store_error = st != ST_OK;
+        RETURN_IF_ERROR(
+            build_note_store_status(b, unproven_was_promoted(u->client, update_prefix(u), u->trial.id, &was_promoted, ret_error)));
     manifest_init(&proven);
-    if (st == ST_OK && !u->trial.is_first && !walk_list(m->state_fd, MIRROR_PROVEN, &m->yield, &proven))
-        st = mirror_fail(m, "read", MIRROR_PROVEN, ret_error);
-    for (size_t i = 1; st == ST_OK && i < m->current.count; i++)
+    if (!u->trial.is_first && !walk_list(m->state_fd, MIRROR_PROVEN, &m->yield, &proven))
+        return mirror_fail(m, "read", MIRROR_PROVEN, ret_error);
+    for (size_t i = 1; i < m->current.count; i++)
         m->current.entries[i].is_proven = was_promoted || manifest_find(&proven, m->current.entries[i].path);
-    manifest_fini(&proven);
-    return st;
+    return ST_OK;
 }
 
 /*
@@ -209,10 +230,9 @@ static enum deploy_mode choose_mode(struct updater *u, const struct listing *l, 
 static enum status check_only(struct updater *u, const struct listing *l, int64_t lease, struct build *b, struct error *ret_error)
 {
     struct error ignored;
-    enum status st = make_plan(u, l, lease, true, b, ret_error);
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(make_plan(u, l, lease, true, b, ret_error));
     if (!*u->render.command)
         return deploy_run(b, DEPLOY_CHECK_ONLY, &u->check, &u->reload, ret_error);
     st = render_fetch(b, true, ret_error);
@@ -241,10 +261,10 @@ static int64_t last_write_rev(const struct updater *u, const struct listing *l)
     return attributes && attributes->mod_revision > file->mod_revision ? attributes->mod_revision : file->mod_revision;
 }
 
-/* Returns whether the target already has the files of the tree. If the store fails, it sets b->is_store_error and *ret_status. */
-static bool has_tree(struct updater *u, const struct listing *l, struct build *b, enum status *ret_status, struct error *ret_error)
+/* Finds out whether the target already has the files of the tree. Fails only if the store does, and sets b->is_store_error. */
+static enum status compare_tree(struct updater *u, const struct listing *l, struct build *b, bool *ret_has_tree, struct error *ret_error)
 {
-    struct manifest plan;
+    CLEANUP(manifest_fini) struct manifest plan = {0};
     struct build probe = *b;
     enum status st;
 
@@ -252,11 +272,11 @@ static bool has_tree(struct updater *u, const struct listing *l, struct build *b
     plan.rev = b->plan->rev;
     probe.plan = &plan;
     st = check_only(u, l, 0, &probe, ret_error);
-    manifest_fini(&plan);
     b->is_store_error = probe.is_store_error;
     if (b->is_store_error)
-        *ret_status = st;
-    return st == ST_OK && !probe.is_changed;
+        RETURN_IF_ERROR(st);
+    *ret_has_tree = st == ST_OK && !probe.is_changed;
+    return ST_OK;
 }
 
 /*
@@ -275,43 +295,49 @@ static enum status forget_history(struct updater *u, struct error *ret_error)
     return u->trial.id ? st : render_forget(m, ret_error);
 }
 
+/* After a failure, the current version keeps its cluster ID and its revision. */
+static enum status save_history(struct mirror *m, uint64_t cluster_id, int64_t rev, struct error *ret_error)
+{
+    struct manifest changed = m->current; /* borrows the entries */
+
+    changed.cluster_id = cluster_id;
+    changed.rev = rev;
+    if (changed.count)
+        RETURN_IF_ERROR(mirror_save(m, MIRROR_MANIFEST, &changed, ret_error));
+    m->current.cluster_id = cluster_id;
+    m->current.rev = rev;
+    return ST_OK;
+}
+
 /* Makes the state directory belong to the store's history. Earlier releases stored no cluster ID, so only the lease shows them a restore. */
 static enum status join_history(struct updater *u, const struct listing *l, struct build *b, bool *ret_is_lost, struct error *ret_error)
 {
     const struct tree_version *v = &l->version;
     struct manifest *current = &u->mirror->current;
-    int64_t old_rev, keep_rev = 0;
+    int64_t keep_rev = 0;
     uint64_t old_id = current->cluster_id;
     bool is_lost = (old_id && old_id != v->cluster_id) || v->read_rev < current->rev || v->read_rev < u->tried_rev;
-    bool needs_lease = (!old_id && current->count) || (is_lost && u->trial.id);
-    enum status st = needs_lease ? keep_lease_read(u->client, v->read_rev, &keep_rev, ret_error) : ST_OK;
+    bool has_tree = false;
 
-    b->is_store_error = st != ST_OK;
-    is_lost |= keep_rev != 0;
+    if ((!old_id && current->count) || (is_lost && u->trial.id))
+        RETURN_IF_ERROR(build_note_store_status(b, keep_lease_read(u->client, v->read_rev, &keep_rev, ret_error)));
     /* init has confirmed the backup's publications. A host that returned from one would keep files that are older than the backup. */
-    if (u->trial.id && !u->unproven.is_candidate && last_write_rev(u, l) < keep_rev && has_tree(u, l, b, &st, ret_error))
+    if (u->trial.id && !u->unproven.is_candidate && last_write_rev(u, l) < keep_rev)
+        RETURN_IF_ERROR(compare_tree(u, l, b, &has_tree, ret_error));
+    if (has_tree)
         trial_end(&u->trial, u->mirror);
-    *ret_is_lost = st == ST_OK && is_lost;
-    if (*ret_is_lost)
-        st = forget_history(u, ret_error);
-    if (st != ST_OK || (!is_lost && old_id == v->cluster_id))
-        return st;
-    old_rev = current->rev;
-    current->rev = is_lost ? 0 : old_rev;
-    current->cluster_id = v->cluster_id;
-    if (current->count)
-        st = mirror_save(u->mirror, MIRROR_MANIFEST, current, ret_error);
-    if (st != ST_OK) {
-        current->rev = old_rev;
-        current->cluster_id = old_id;
-    }
-    return st;
+    *ret_is_lost = is_lost || keep_rev;
+    if (!*ret_is_lost)
+        return old_id == v->cluster_id ? ST_OK : save_history(u->mirror, v->cluster_id, current->rev, ret_error);
+    RETURN_IF_ERROR(forget_history(u, ret_error));
+    current->cluster_id = old_id; /* a return may have loaded an earlier manifest */
+    return save_history(u->mirror, v->cluster_id, 0, ret_error);
 }
 
 /* An editor also writes the stamp, as a deletion does. Without the history, both count as no write. */
 static enum status find_write_since(struct updater *u, const struct listing *l, int64_t rev, bool *ret_exists, struct error *ret_error)
 {
-    struct listing then;
+    CLEANUP(listing_fini) struct listing then = {0};
     enum status st;
 
     *ret_exists = last_write_rev(u, l) >= rev;
@@ -322,7 +348,6 @@ static enum status find_write_since(struct updater *u, const struct listing *l, 
             return ST_OK;
     st = listing_read(&then, u->client, update_prefix(u), rev, ret_error);
     *ret_exists = st == ST_OK && editor_files_hash_others(&then.keys) != editor_files_hash_others(&l->keys);
-    listing_fini(&then);
     return st == ST_COMPACTED ? ST_OK : st;
 }
 
@@ -331,20 +356,19 @@ static enum status check_kept(struct updater *u, const struct listing *l, struct
 {
     const struct manifest *current = &u->mirror->current;
     int64_t keep_rev = 0;
-    bool is_written = false;
-    enum status st = ST_OK;
+    bool is_written = false, has_tree = false;
 
     if (current->count && !(u->trial.id ? u->trial.proven_rev : current->rev) && !u->trial.is_first && !u->unproven.is_candidate)
-        st = keep_lease_read(u->client, l->version.read_rev, &keep_rev, ret_error);
-    if (st == ST_OK)
-        st = find_write_since(u, l, keep_rev, &is_written, ret_error);
-    b->is_store_error = st != ST_OK;
-    if (st != ST_OK || is_written)
-        return st;
+        RETURN_IF_ERROR(build_note_store_status(b, keep_lease_read(u->client, l->version.read_rev, &keep_rev, ret_error)));
+    RETURN_IF_ERROR(build_note_store_status(b, find_write_since(u, l, keep_rev, &is_written, ret_error)));
+    if (is_written)
+        return ST_OK;
     u->unproven.keep.rev = keep_rev;
     buf_append_slice(&u->unproven.keep.key, KEEP_LEASE_KEY);
-    if ((!u->trial.id && has_tree(u, l, b, &st, ret_error)) || st != ST_OK)
-        return st;
+    if (!u->trial.id)
+        RETURN_IF_ERROR(compare_tree(u, l, b, &has_tree, ret_error));
+    if (has_tree)
+        return ST_OK;
     return error_set(ret_error, ST_STALE,
                      "the store was restored, and this host keeps its files until a publication changes them in the store; to load the "
                      "backup's files on all hosts, run raftctl leases revoke " KEEP_LEASE_NAME);
@@ -375,48 +399,55 @@ static bool has_editor_files(const struct manifest *m)
     return false;
 }
 
+static enum status prepare_state(struct updater *u, const struct listing *l, struct build *b, struct update *r, struct error *ret_error)
+{
+    RETURN_IF_ERROR(install_prepare(u->mirror, &u->reload, ret_error));
+    RETURN_IF_ERROR(join_history(u, l, b, &r->has_found_restore, ret_error));
+    RETURN_IF_ERROR(check_kept(u, l, b, ret_error));
+    return mark_proven(u, l, b, ret_error);
+}
+
+/* A new connection alone does not run the render command, whose output may differ each time. */
+static enum status apply_with_render(struct updater *u, struct build *b, enum deploy_mode mode, struct error *ret_error)
+{
+    struct mirror *m = u->mirror;
+    bool was_rendered = u->is_rendered, is_same;
+
+    u->is_rendered = false;
+    RETURN_IF_ERROR(render_fetch(b, false, ret_error));
+    is_same = !b->is_changed && b->plan->rev <= m->current.rev && m->current.rev <= b->read_rev &&
+              slice_equal(b->plan->signer, m->current.signer);
+    if (!was_rendered || !is_same || mirror_scan(m, ret_error) != ST_OK || !m->is_intact)
+        RETURN_IF_ERROR(render_and_deploy(u, b, MIRROR_SOURCE, mode, ret_error));
+    u->is_rendered = true;
+    return ST_OK;
+}
+
 /* On success, b->is_changed says whether the target has changed. */
 static enum status apply(struct updater *u, const struct listing *l, struct build *b, struct update *r, struct error *ret_error)
 {
     struct mirror *m = u->mirror;
-    enum status st = install_prepare(m, &u->reload, ret_error);
     enum deploy_mode mode;
-    bool was_rendered;
+    enum status st;
 
-    if (st == ST_OK)
-        st = join_history(u, l, b, &r->has_found_restore, ret_error);
-    if (st == ST_OK)
-        st = check_kept(u, l, b, ret_error);
-    if (st == ST_OK)
-        st = mark_proven(u, l, b, ret_error);
-    mode = choose_mode(u, l, b->plan->rev);
+    u->has_plain_plan = false;
+    st = prepare_state(u, l, b, r, ret_error);
+    mode = choose_mode(u, l, b->plan->rev); /* records the attempt, even a failed one */
+    RETURN_IF_ERROR(st);
     b->is_on_trial = u->trial.id && m->current.rev != u->trial.proven_rev;
-    was_rendered = u->is_rendered;
     /* A candidate that cuts the host off shortly after each reload could otherwise answer every ticket, and be promoted. */
-    if (st == ST_OK && u->unproven.is_candidate && u->unproven.marker.rev == u->left_candidate)
-        st = (*ret_error = u->left_reason).status;
-    if (st == ST_OK)
-        st = make_plan(u, l, u->unproven.lease, false, b, ret_error);
+    if (u->unproven.is_candidate && u->unproven.marker.rev == u->left_candidate) {
+        *ret_error = u->left_reason;
+        return ret_error->status;
+    }
+    RETURN_IF_ERROR(make_plan(u, l, u->unproven.lease, false, b, ret_error));
     b->keeps_changes = keeps_changes(u, l, b->plan);
-    if (st == ST_OK && (!m->current.count || u->trial.is_first))
-        st = trust_note_first(&u->trust, m, ret_error);
-    if (st == ST_OK && u->unproven.marker.rev)
-        st = trial_extend(&u->trial, m, &u->unproven, ret_error);
-    u->has_plain_plan = st == ST_OK && !has_editor_files(b->plan);
-    if (st != ST_OK)
-        return st;
-    if (!*u->render.command)
-        return deploy_run(b, mode, &u->check, &u->reload, ret_error);
-    u->is_rendered = false;
-    st = render_fetch(b, false, ret_error);
-    /* A new connection alone does not run the command, whose output may differ each time. */
-    if (st == ST_OK && was_rendered && !b->is_changed && b->plan->rev <= m->current.rev && m->current.rev <= b->read_rev &&
-        slice_equal(b->plan->signer, m->current.signer))
-        u->is_rendered = mirror_scan(m, ret_error) == ST_OK && m->is_intact;
-    if (st == ST_OK && !u->is_rendered)
-        st = render_and_deploy(u, b, MIRROR_SOURCE, mode, ret_error);
-    u->is_rendered = st == ST_OK;
-    return st;
+    if (!m->current.count || u->trial.is_first)
+        RETURN_IF_ERROR(trust_note_first(&u->trust, m, ret_error));
+    if (u->unproven.marker.rev)
+        RETURN_IF_ERROR(trial_extend(&u->trial, m, &u->unproven, ret_error));
+    u->has_plain_plan = !has_editor_files(b->plan);
+    return *u->render.command ? apply_with_render(u, b, mode, ret_error) : deploy_run(b, mode, &u->check, &u->reload, ret_error);
 }
 
 static struct build build_of(const struct updater *u, const struct listing *l, struct manifest *plan)
@@ -499,6 +530,7 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
 {
     struct manifest plan;
     struct build b = build_of(u, l, &plan);
+    bool is_applied;
     uint64_t hash = editor_files_hash_others(&l->keys);
     enum status st;
 
@@ -512,44 +544,56 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
     manifest_init(&plan);
     plan.rev = r->rev;
     st = apply(u, l, &b, r, ret_error);
-    if (st != ST_OK && !b.is_store_error)
+    is_applied = st == ST_OK;
+    if (!is_applied && !b.is_store_error)
         r->rejection = *ret_error;
-    u->applied_read_rev = st == ST_OK && !u->unproven.is_candidate ? b.read_rev : 0;
+    u->applied_read_rev = is_applied && !u->unproven.is_candidate ? b.read_rev : 0;
     u->last_tree = (struct last_tree){0};
     if (u->has_plain_plan && !b.is_store_error)
         remember_tree(u, r, hash);
     unmark_proven(&u->mirror->current);
     manifest_fini(&plan);
-    trust_end_update(&u->trust, u->mirror, st == ST_OK || u->mirror->current.rev == r->rev, !u->unproven.marker.rev);
-    r->is_switched = st == ST_OK && b.is_changed;
+    trust_end_update(&u->trust, u->mirror, is_applied || u->mirror->current.rev == r->rev, !u->unproven.marker.rev);
+    r->is_switched = is_applied && b.is_changed;
     r->has_kept_changes = b.keeps_changes;
     r->fetched_count = b.fetched_count;
     u->doubts_listings |= st == ST_COMPACTED; /* also if a fetched file is not the listed one */
-    u->is_continuous |= st == ST_OK;
-    if (st == ST_OK)
+    u->is_continuous |= is_applied;
+    if (is_applied)
         u->repair = REPAIR_IF_WRITTEN;
-    if (st == ST_OK && u->trial.id && b.keeps_changes && !b.is_on_trial)
+    if (is_applied && u->trial.id && b.keeps_changes && !b.is_on_trial)
         trial_end(&u->trial, u->mirror); /* DIR still has the proven version */
     if (!u->unproven.marker.rev && u->trial.id && u->mirror->current.rev > u->trial.id && note_reverts(l, u->trial.proven_rev))
         trial_end(&u->trial, u->mirror); /* DIR has the revert, whatever its reload did */
     if (!u->unproven.marker.rev && !b.is_store_error)
-        end_trial(u, l, st != ST_OK);
+        end_trial(u, l, !is_applied);
     return b.is_store_error ? st : ST_OK;
 }
 
 /* The host's last trial may have been confirmed just before the next change, or unseen. DIR is then the proven version. */
-static enum status read_unproven(struct updater *u, struct listing *l, struct error *ret_error)
+static enum status end_trial_if_confirmed(struct updater *u, const struct listing *l, struct error *ret_error)
 {
-    enum status st = unproven_read(&u->unproven, u->client, update_prefix(u), u->host, l, ret_error);
+    const struct manifest *current = &u->mirror->current;
     int64_t id = u->unproven.marker.rev, next_rev = id ? id : l->version.changed_rev;
     bool was_confirmed = false;
 
-    if (st == ST_OK && u->trial.id && !u->trial.is_candidate && next_rev > u->trial.id && next_rev > u->mirror->current.rev &&
-        (!u->mirror->current.cluster_id || u->mirror->current.cluster_id == l->version.cluster_id))
-        st = id ? unproven_was_kept(u->client, update_prefix(u), u->trial.id, id - 1, &was_confirmed, ret_error)
-                : unproven_was_replaced(u->client, update_prefix(u), l, u->trial.id, &was_confirmed, ret_error);
+    if (!u->trial.id || u->trial.is_candidate || next_rev <= u->trial.id || next_rev <= current->rev ||
+        (current->cluster_id && current->cluster_id != l->version.cluster_id))
+        return ST_OK;
+    if (id)
+        RETURN_IF_ERROR(unproven_was_kept(u->client, update_prefix(u), u->trial.id, id - 1, &was_confirmed, ret_error));
+    else
+        RETURN_IF_ERROR(unproven_was_replaced(u->client, update_prefix(u), l, u->trial.id, &was_confirmed, ret_error));
     if (was_confirmed)
         trial_end(&u->trial, u->mirror);
+    return ST_OK;
+}
+
+/* Finds the unproven versions that must not begin a trial. */
+static void filter_unproven(struct updater *u, const struct listing *l)
+{
+    int64_t id = u->unproven.marker.rev;
+
     if (u->unproven.is_blind && u->trial.id != id &&
         (u->mirror->current.rev >= id || (u->mirror->current.count && !u->mirror->current.rev)))
         unproven_drop_marker(&u->unproven); /* its trial is over, or the note is from a backup */
@@ -561,30 +605,33 @@ static enum status read_unproven(struct updater *u, struct listing *l, struct er
         error_set(&u->left_reason, ST_STALE,
                   "another process with this name was admitted to the wave; give each machine its own --name, or its own store user");
     }
+}
+
+static enum status read_unproven(struct updater *u, struct listing *l, struct error *ret_error)
+{
+    enum status st = unproven_read(&u->unproven, u->client, update_prefix(u), u->host, l, ret_error);
+
+    if (st == ST_OK)
+        st = end_trial_if_confirmed(u, l, ret_error);
+    filter_unproven(u, l); /* what has been read outlasts a failure */
     return st;
 }
 
 enum status update_run(struct updater *u, struct update *ret_update, struct error *ret_error)
 {
     bool is_settled = !u->request.is_probe;
-    struct listing l;
-    enum status st;
+    CLEANUP(listing_fini) struct listing l = {0};
 
     u->client->scope = update_prefix(u);
     u->client->is_pinned = true;
-    st = read_listing(u, &l, ret_error);
-    if (st == ST_OK && !is_settled && u->request.event_rev <= l.version.changed_rev)
-        st = note_find_last(&l, u->client, update_prefix(u), &is_settled, ret_error);
-    if (!is_settled) {
-        listing_fini(&l);
-        return st;
-    }
-    if (st == ST_OK && u->request.has_trials)
-        st = read_unproven(u, &l, ret_error);
-    if (st == ST_OK)
-        st = update_from(u, &l, ret_update, ret_error);
-    listing_fini(&l);
-    return st;
+    RETURN_IF_ERROR(read_listing(u, &l, ret_error));
+    if (!is_settled && u->request.event_rev <= l.version.changed_rev)
+        RETURN_IF_ERROR(note_find_last(&l, u->client, update_prefix(u), &is_settled, ret_error));
+    if (!is_settled)
+        return ST_OK;
+    if (u->request.has_trials)
+        RETURN_IF_ERROR(read_unproven(u, &l, ret_error));
+    return update_from(u, &l, ret_update, ret_error);
 }
 
 /* ---- checking a candidate ---- */
@@ -592,31 +639,33 @@ enum status update_run(struct updater *u, struct update *ret_update, struct erro
 enum status update_prepare(struct updater *u, int64_t plan_id, enum answer *ret_answer, struct error *ret_rejection,
                            struct error *ret_error)
 {
-    struct listing l;
-    struct manifest plan;
+    CLEANUP(listing_fini) struct listing l = {0};
+    CLEANUP(manifest_fini) struct manifest plan = {0};
     struct plan found = {0};
-    enum status st = read_listing(u, &l, ret_error);
-    struct build b = build_of(u, &l, &plan);
+    struct build b;
+    enum status st;
 
     *ret_answer = ANSWER_NONE;
     *ret_rejection = (struct error){0};
+    RETURN_IF_ERROR(read_listing(u, &l, ret_error));
     manifest_init(&plan);
     plan.rev = plan_id;
+    b = build_of(u, &l, &plan);
+    RETURN_IF_ERROR(plan_read_candidate(u->client, update_prefix(u), plan_id, &l, &found, ret_error));
+    if (!found.id)
+        return ST_OK;
+    st = install_prepare(u->mirror, &u->reload, ret_error);
     if (st == ST_OK)
-        st = plan_read_candidate(u->client, update_prefix(u), plan_id, &l, &found, ret_error);
-    if (st == ST_OK && found.id) {
-        st = install_prepare(u->mirror, &u->reload, ret_error);
-        if (st == ST_OK)
-            st = check_only(u, &l, found.lease, &b, ret_error);
-        *ret_answer = st != ST_OK ? ANSWER_REJECTED : b.is_changed && !b.is_repair ? ANSWER_READY : ANSWER_UNCHANGED;
+        st = check_only(u, &l, found.lease, &b, ret_error);
+    if (st == ST_OK) {
+        *ret_answer = b.is_changed && !b.is_repair ? ANSWER_READY : ANSWER_UNCHANGED;
+        return ST_OK;
     }
-    if (*ret_answer == ANSWER_REJECTED && !b.is_store_error) {
-        *ret_rejection = *ret_error;
-        st = ST_OK;
-    }
-    manifest_fini(&plan);
-    listing_fini(&l);
-    return st;
+    *ret_answer = ANSWER_REJECTED;
+    if (b.is_store_error)
+        return st;
+    *ret_rejection = *ret_error;
+    return ST_OK;
 }
 
 /* ---- without the store ---- */
@@ -624,21 +673,20 @@ enum status update_prepare(struct updater *u, int64_t plan_id, enum answer *ret_
 bool update_offline(struct updater *u, struct update *ret_update)
 {
     struct mirror *m = u->mirror;
-    struct manifest source;
+    CLEANUP(manifest_fini) struct manifest source = {0};
+    struct build b = {.plan = &source};
     struct error error = {0};
-    bool is_intact;
 
+    if (m->layout == LAYOUT_UNKNOWN || install_prepare(m, &u->reload, &error) != ST_OK)
+        return false;
     manifest_init(&source);
-    is_intact = m->layout != LAYOUT_UNKNOWN && install_prepare(m, &u->reload, &error) == ST_OK && render_load(m, &source) &&
-                slice_equal(source.prefix, m->options.prefix) && source.rev >= m->current.rev;
-    if (is_intact) {
-        struct build b = {.plan = &source, .read_rev = source.rev};
-        u->is_rendered = trust_verify_source(&u->trust, m, update_prefix(u), &source, &error) == ST_OK &&
-                         render_and_deploy(u, &b, MIRROR_SOURCE, DEPLOY_REVERSIBLE, &error) == ST_OK;
-        *ret_update = (struct update){.rev = source.rev, .is_switched = u->is_rendered && b.is_changed};
-        if (!u->is_rendered)
-            ret_update->rejection = error;
-    }
-    manifest_fini(&source);
-    return is_intact;
+    if (!render_load(m, &source) || !slice_equal(source.prefix, m->options.prefix) || source.rev < m->current.rev)
+        return false;
+    b.read_rev = source.rev;
+    u->is_rendered = trust_verify_source(&u->trust, m, update_prefix(u), &source, &error) == ST_OK &&
+                     render_and_deploy(u, &b, MIRROR_SOURCE, DEPLOY_REVERSIBLE, &error) == ST_OK;
+    *ret_update = (struct update){.rev = source.rev, .is_switched = u->is_rendered && b.is_changed};
+    if (!u->is_rendered)
+        ret_update->rejection = error;
+    return true;
 }
