@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/rng.h"
@@ -179,15 +180,14 @@ static enum status recheck(struct follower *f, struct error *ret_error)
 {
     struct updater *u = f->updater;
     bool is_unchanged = false;
-    enum status st;
 
     if (!candidate_of(f)) /* a call to prepare is no change */
         u->unproven.ticket.rev = f->trigger.call.rev;
-    st = unproven_recheck(&u->unproven, f->client, &is_unchanged, ret_error);
-    if (st == ST_OK && !is_unchanged)
+    RETURN_IF_ERROR(unproven_recheck(&u->unproven, f->client, &is_unchanged, ret_error));
+    if (!is_unchanged)
         trigger_cancel(&f->trigger);
-    if (st != ST_OK || !is_unchanged || !u->trial.id || u->trial.id != u->unproven.marker.rev)
-        return st;
+    if (!is_unchanged || !u->trial.id || u->trial.id != u->unproven.marker.rev)
+        return ST_OK;
     if (!u->unproven.is_blind)
         return trial_extend(&u->trial, u->mirror, &u->unproven, ret_error);
     if (u->unproven.asked_ns >= trial_recheck_ns(&u->trial, &u->unproven)) { /* a late rollback will reach this host too */
@@ -217,7 +217,7 @@ static enum status write_report(struct follower *f, struct error *ret_error)
     const struct update *u = &f->update;
     bool is_rejected = u->rejection.status != ST_OK, is_modified = buf_len(&f->monitor.paths) > 0;
     bool has_left = is_rejected && candidate_of(f) && candidate_of(f) == f->updater->left_candidate;
-    struct buf dir = {0}, error = {0};
+    CLEANUP(buf_fini) struct buf dir = {0}, error = {0};
     /* A rejection lets the revision in DIR count as applied, so there is none if DIR does not hold it. */
     struct report r = {.rev = is_rejected && (is_modified || m->machine.phase != PHASE_IDLE) ? 0 : m->current.rev,
                        .installed_rev = m->machine.phase == PHASE_IDLE ? m->current.rev : -1,
@@ -243,7 +243,6 @@ static enum status write_report(struct follower *f, struct error *ret_error)
                        .awaits_health = *health->hook.command && health->result == HEALTH_UNKNOWN,
                        .is_checking = health->is_provisional,
                        .health_error = slice_of_text(health->failure.text)};
-    enum status st;
 
     escape_name(buf_slice(&m->path), &dir);
     if (is_rejected)
@@ -255,17 +254,14 @@ static enum status write_report(struct follower *f, struct error *ret_error)
     r.file = slice_behind(m->options.prefix, update_prefix(f->updater).len);
     r.file.len -= r.file.len > 0; /* the final '/' */
     loop_yield_if_due(&m->yield);
-    st = reporter_send(f->options->reporter, &r, ret_error);
-    buf_fini(&dir);
-    buf_fini(&error);
-    return st;
+    return reporter_send(f->options->reporter, &r, ret_error);
 }
 
 /* A store that is full or denies the report can still be followed, so only a failure that suggests another member is returned. */
 static enum status send_report(struct follower *f, struct error *ret_error)
 {
     struct reporter *r = f->options->reporter;
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
     bool is_renamed;
     enum status st;
 
@@ -276,7 +272,6 @@ static enum status send_report(struct follower *f, struct error *ret_error)
     buf_append_slice(&name, reporter_name(r));
     st = write_report(f, ret_error);
     is_renamed = !slice_equal(buf_slice(&name), reporter_name(r));
-    buf_fini(&name);
     if (is_renamed && buf_len(&r->alias))
         log_warning("sync.name_shared", "another process reports on this PATH under the same name; give each its own --name using=\"%s\"",
                     buf_text(&r->alias));
@@ -298,11 +293,10 @@ static enum status find_layout(struct follower *f, struct error *ret_error)
 {
     struct reporter *r = f->options->reporter;
     bool was_file = f->updater->mirror->layout == LAYOUT_FILE;
-    enum status st = update_find_layout(f->updater, &f->possible_file, ret_error);
-    bool is_file = f->updater->mirror->layout == LAYOUT_FILE;
+    bool is_file;
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(update_find_layout(f->updater, &f->possible_file, ret_error));
+    is_file = f->updater->mirror->layout == LAYOUT_FILE;
     if (is_file != was_file)
         trigger_cancel(&f->trigger); /* the next round watches the other directory */
     if (r && is_file != was_file && f->update.version.read_rev)
@@ -315,7 +309,7 @@ static enum status find_layout(struct follower *f, struct error *ret_error)
 static void log_rejection(struct follower *f)
 {
     struct slice prefix = update_prefix(f->updater);
-    struct buf advice = {0};
+    CLEANUP(buf_fini) struct buf advice = {0};
 
     if (!candidate_of(f)) {
         buf_append_text(&advice, " advice=\"if an edit is the cause, run raftctl undo ");
@@ -324,7 +318,6 @@ static void log_rejection(struct follower *f)
     }
     log_warning("sync.rejected", "revision not applied; fix the cause, or publish another revision=%" PRId64 " dir=\"%s\" why=\"%s\"%s",
                 f->update.rev, buf_text(&f->updater->mirror->path), f->update.rejection.text, buf_text(&advice));
-    buf_fini(&advice);
 }
 
 static void log_update(struct follower *f, int64_t old_rev)
@@ -364,6 +357,17 @@ static enum status choose_name(struct follower *f, struct error *ret_error)
     return st;
 }
 
+/* A change of these keys before their watch is found by the read after it. */
+static enum status report_and_recheck(struct follower *f, struct error *ret_error)
+{
+    const struct unproven *u = &f->updater->unproven;
+    const struct slice keys[] = {buf_slice(&u->ticket.key), buf_slice(&u->marker.key), buf_slice(&u->keep.key)};
+
+    RETURN_IF_ERROR(send_report(f, ret_error));
+    trigger_extend(&f->trigger, f->client, keys, sizeof keys / sizeof *keys);
+    return f->trigger.stream ? recheck(f, ret_error) : ST_OK;
+}
+
 static enum status update_and_report(struct follower *f, bool is_probe, struct error *ret_error)
 {
     struct mirror *m = f->updater->mirror;
@@ -377,9 +381,9 @@ static enum status update_and_report(struct follower *f, bool is_probe, struct e
         check_health(f, false);
     f->updater->last_tree.must_retry |= clock_monotonic_ns() >= f->agenda.last_retry.due_ns;
     f->updater->request = (struct update_request){f->trigger.event_rev, is_probe, f->options->health->result == HEALTH_FAILING, true};
-    st = f->options->reporter ? choose_name(f, ret_error) : ST_OK;
-    if (st == ST_OK)
-        st = update_run(f->updater, &result, ret_error);
+    if (f->options->reporter)
+        RETURN_IF_ERROR(choose_name(f, ret_error));
+    st = update_run(f->updater, &result, ret_error);
     if (result.has_found_restore) {
         log_notice("sync.store_restored", "the store was restored or replaced; revisions from before that no longer count");
         f->options->health->harmful_rev = 0;
@@ -402,31 +406,23 @@ static enum status update_and_report(struct follower *f, bool is_probe, struct e
     if (f->update.is_switched || f->update.rejection.status != ST_OK || candidate_of(f) || f->options->health->result != HEALTH_OK)
         check_health(f, f->update.is_switched);
     limit_timeouts(f);
-    st = send_report(f, ret_error);
-    if (st == ST_OK) { /* a change before this watch is found by the read after it */
-        const struct unproven *u = &f->updater->unproven;
-        const struct slice keys[] = {buf_slice(&u->ticket.key), buf_slice(&u->marker.key), buf_slice(&u->keep.key)};
-        trigger_extend(&f->trigger, f->client, keys, sizeof keys / sizeof *keys);
-    }
-    if (st == ST_OK && f->trigger.stream)
-        st = recheck(f, ret_error);
+    st = report_and_recheck(f, ret_error);
     tidy(f);
-    if (st == ST_OK && f->update.is_skipped)
+    RETURN_IF_ERROR(st);
+    if (f->update.is_skipped)
         agenda_skipped(&f->agenda);
-    else if (st == ST_OK)
+    else
         agenda_updated(&f->agenda, clock_monotonic_ns(), f->update.rejection.status != ST_OK);
-    return st;
+    return ST_OK;
 }
 
 static enum status watch(struct follower *f, const struct situation *s, struct error *ret_error)
 {
-    enum status st = f->agenda.state == SYNC_SETTLING ? ST_OK : find_layout(f, ret_error);
-
-    if (st == ST_OK)
-        st = trigger_arm(&f->trigger, f->client, update_prefix(f->updater), f->possible_file, ret_error);
-    if (st == ST_OK)
-        agenda_watching(&f->agenda, clock_monotonic_ns(), s);
-    return st;
+    if (f->agenda.state != SYNC_SETTLING)
+        RETURN_IF_ERROR(find_layout(f, ret_error));
+    RETURN_IF_ERROR(trigger_arm(&f->trigger, f->client, update_prefix(f->updater), f->possible_file, ret_error));
+    agenda_watching(&f->agenda, clock_monotonic_ns(), s);
+    return ST_OK;
 }
 
 /* The layout is read again, now that the trigger is armed. Another round follows unless the update is complete. */
@@ -436,7 +432,8 @@ static enum status update(struct follower *f, struct error *ret_error)
     enum status st = find_layout(f, ret_error);
 
     f->agenda.state = is_probe ? SYNC_CHANGING : SYNC_CONNECTED;
-    return st == ST_OK && was_file == (f->updater->mirror->layout == LAYOUT_FILE) ? update_and_report(f, is_probe, ret_error) : st;
+    RETURN_IF_ERROR(st);
+    return was_file == (f->updater->mirror->layout == LAYOUT_FILE) ? update_and_report(f, is_probe, ret_error) : ST_OK;
 }
 
 static void scan(struct follower *f)
@@ -469,24 +466,31 @@ static enum status answer_roll_call(struct follower *f, struct error *ret_error)
     return send_report(f, ret_error);
 }
 
+static enum status check_candidate(struct follower *f, int64_t plan_id, struct error *ret_error)
+{
+    f->prepared.plan_id = 0;
+    RETURN_IF_ERROR(update_prepare(f->updater, plan_id, &f->prepared.answer, &f->prepared.rejection, ret_error));
+    f->prepared.plan_id = plan_id;
+    if (f->prepared.answer == ANSWER_REJECTED)
+        log_warning("sync.rejected", "a change failed its check, and was not applied; fix the cause dir=\"%s\" why=\"%s\"",
+                    buf_text(&f->updater->mirror->path), f->prepared.rejection.text);
+    return ST_OK;
+}
+
 /* A host that is not admitted checks the candidate once. It answers the later tickets of the same plan with a new health check. */
 static enum status answer_prepare(struct follower *f, struct error *ret_error)
 {
     struct ticket call = f->trigger.call;
-    enum status st = ST_OK;
 
+    f->prepared.ticket_rev = call.rev;
     if (call.plan_id == f->prepared.plan_id || f->options->health->result != HEALTH_OK)
         check_health(f, false);
     if (call.plan_id != f->prepared.plan_id) {
-        st = update_prepare(f->updater, call.plan_id, &f->prepared.answer, &f->prepared.rejection, ret_error);
-        f->prepared.plan_id = st == ST_OK ? call.plan_id : 0;
-        if (st == ST_OK && f->prepared.answer == ANSWER_REJECTED)
-            log_warning("sync.rejected", "a change failed its check, and was not applied; fix the cause dir=\"%s\" why=\"%s\"",
-                        buf_text(&f->updater->mirror->path), f->prepared.rejection.text);
+        enum status st = check_candidate(f, call.plan_id, ret_error);
         tidy(f);
+        RETURN_IF_ERROR(st);
     }
-    f->prepared.ticket_rev = call.rev;
-    return st == ST_OK ? send_report(f, ret_error) : st;
+    return send_report(f, ret_error);
 }
 
 static bool has_ticket(const struct follower *f)
@@ -546,12 +550,11 @@ static enum status connect_store(struct follower *f, struct error *ret_error)
 
 static enum status confirm_member(struct follower *f, struct error *ret_error)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     enum status st;
 
     current_check_request(&request, update_prefix(f->updater));
     st = rpc_send(f->client, RPC_RANGE, buf_slice(&request), ret_error);
-    buf_fini(&request);
     f->confirmed_ns = clock_monotonic_ns();
     return current_check_passed(st) || st == ST_TOO_MANY_REQUESTS || st == ST_LEADER_CHANGED ? ST_OK : st;
 }

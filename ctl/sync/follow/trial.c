@@ -25,10 +25,10 @@ static void set_signer(struct trial *t, struct slice signer)
 void trial_load(struct trial *t, struct mirror *m)
 {
     char text[TRIAL_BYTES_MAX];
-    int fd = walk_open_file(m->state_fd, TRIAL);
+    CLEANUP(close_cleanup) int fd = walk_open_file(m->state_fd, TRIAL);
     ssize_t len = fd < 0 ? 0 : read(fd, text, sizeof text);
     struct json_object *object = len > 0 ? fields_parse(slice_of(text, (size_t)len)) : NULL;
-    struct arena arena;
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
     *t = (struct trial){0};
@@ -42,8 +42,6 @@ void trial_load(struct trial *t, struct mirror *m)
     if (t->id)
         set_signer(t, fields_text(object, "signer", &arena));
     fields_free(object);
-    arena_fini(&arena);
-    walk_close(fd);
 }
 
 static enum status save(const struct trial *t, struct mirror *m, struct error *ret_error)
@@ -81,21 +79,24 @@ enum status trial_extend(struct trial *t, struct mirror *m, const struct unprove
                          "",
                          t->id ? t->is_first : !m->current.count};
     bool has_copy = t->id || next.is_first;
-    enum status st = has_copy ? ST_OK : build_copy(m, MIRROR_PROVEN, false, &has_copy, ret_error);
+    struct error ignored;
 
-    if (st == ST_OK && has_copy && !t->id)
-        st = keep_signature(m, ret_error);
-    if (st != ST_OK || !has_copy)
-        return st;
+    if (!has_copy)
+        RETURN_IF_ERROR(build_copy(m, MIRROR_PROVEN, false, &has_copy, ret_error));
+    if (!has_copy)
+        return ST_OK;
+    if (!t->id)
+        RETURN_IF_ERROR(keep_signature(m, ret_error));
     if (t->id || m->is_intact) /* the copy includes local changes, which have no signer */
         set_signer(&next, t->id ? slice_of_text(t->proven_signer) : m->current.signer);
     if (t->id == next.id && !u->is_candidate)
         next.deadline_ns = t->deadline_ns > u->asked_ns + UNPROVEN_GRACE_NS ? t->deadline_ns : u->asked_ns + UNPROVEN_GRACE_NS;
-    if (t->id != next.id || t->deadline_ns != next.deadline_ns)
-        st = save(&next, m, ret_error);
-    if (st == ST_OK || t->id == next.id) /* an earlier deadline on disk is safe */
-        *t = next;
-    return t->id == next.id ? ST_OK : st;
+    if (t->id != next.id)
+        RETURN_IF_ERROR(save(&next, m, ret_error));
+    else if (t->deadline_ns != next.deadline_ns)
+        (void)save(&next, m, &ignored); /* an earlier deadline on disk is safe */
+    *t = next;
+    return ST_OK;
 }
 
 int64_t trial_recheck_ns(const struct trial *t, const struct unproven *u)
@@ -108,38 +109,38 @@ int64_t trial_recheck_ns(const struct trial *t, const struct unproven *u)
 static enum status install_copy(const struct trial *t, struct mirror *m, const struct trust *trust, const struct hook *reload,
                                 struct error *ret_error)
 {
-    struct manifest proven, list;
-    struct build b = {.mirror = m, .plan = &list, .rendered_fd = -1};
-    enum status st;
+    CLEANUP(manifest_fini) struct manifest proven = {0}, list = {0};
+    CLEANUP(close_cleanup) int fd = -1;
 
     manifest_init(&proven);
     manifest_init(&list);
-    st = mirror_load(m, TRIAL_MANIFEST, &proven, ret_error);
-    if (st == ST_OK)
-        st = trust_check_return(trust, m, &proven, true, ret_error);
-    if (st == ST_OK &&
-        (!walk_list(m->state_fd, MIRROR_PROVEN, &m->yield, &list) || (b.rendered_fd = walk_open_dir(m->state_fd, MIRROR_PROVEN)) < 0))
-        st = mirror_fail(m, "read", MIRROR_PROVEN, ret_error);
+    RETURN_IF_ERROR(mirror_load(m, TRIAL_MANIFEST, &proven, ret_error));
+    RETURN_IF_ERROR(trust_check_return(trust, m, &proven, true, ret_error));
+    if (walk_list(m->state_fd, MIRROR_PROVEN, &m->yield, &list))
+        fd = walk_open_dir(m->state_fd, MIRROR_PROVEN);
+    if (fd < 0)
+        return mirror_fail(m, "read", MIRROR_PROVEN, ret_error);
     list.rev = t->proven_rev;
     if (*t->proven_signer)
         manifest_adopt_signature(&list, &proven);
     manifest_set_signer(&list, slice_of_text(t->proven_signer));
-    if (st == ST_OK)
-        st = deploy_return(&b, reload, ret_error);
-    walk_close(b.rendered_fd);
-    manifest_fini(&proven);
-    manifest_fini(&list);
-    return st;
+    return deploy_return(&(struct build){.mirror = m, .plan = &list, .rendered_fd = fd}, reload, ret_error);
+}
+
+static enum status install_proven(const struct trial *t, struct mirror *m, const struct trust *trust, const struct hook *reload,
+                                  struct error *ret_error)
+{
+    RETURN_IF_ERROR(install_prepare(m, reload, ret_error));
+    if (t->is_first)
+        return deploy_nothing(m, reload, ret_error);
+    RETURN_IF_ERROR(deploy_rewind(m, t->proven_rev + 1, trust, true, reload, ret_error));
+    return m->current.rev == t->proven_rev ? ST_OK : install_copy(t, m, trust, reload, ret_error);
 }
 
 enum status trial_return(struct trial *t, struct mirror *m, const struct trust *trust, const struct hook *reload, struct error *ret_error)
 {
-    enum status st = install_prepare(m, reload, ret_error);
+    enum status st = install_proven(t, m, trust, reload, ret_error);
 
-    if (st == ST_OK)
-        st = t->is_first ? deploy_nothing(m, reload, ret_error) : deploy_rewind(m, t->proven_rev + 1, trust, true, reload, ret_error);
-    if (st == ST_OK && !t->is_first && m->current.rev != t->proven_rev)
-        st = install_copy(t, m, trust, reload, ret_error);
     if (st == ST_OK || st == ST_PERMISSION_DENIED || (m->machine.phase == PHASE_IDLE && m->current.rev == t->proven_rev))
         trial_end(t, m); /* a failed reload is retried without the trial */
     else
