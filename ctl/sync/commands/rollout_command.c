@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/rollout/hosts/overview.h"
@@ -44,23 +45,21 @@ static const struct option_row rows[] = {
 static enum status print_hosts(const struct rollout_conf *conf, struct client *c, const struct fleet *f, const struct tree_version *tree,
                                struct error *ret_error)
 {
-    struct stored_plan s;
+    CLEANUP(stored_plan_fini) struct stored_plan s = {0};
     enum status st = stored_plan_read(&s, c, c->scope, ret_error);
     struct overview o = {c->scope, f, tree, s.is_current ? &s : NULL, clock_wall_ns() / NS_PER_S};
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
-    if (st == ST_PERMISSION_DENIED)
-        st = ST_OK;
-    if (st == ST_OK && conf->is_metrics)
+    if (st != ST_PERMISSION_DENIED)
+        RETURN_IF_ERROR(st);
+    if (conf->is_metrics)
         overview_metrics(&o, &text);
-    else if (st == ST_OK && (f->count || conf->is_json))
+    else if (f->count || conf->is_json)
         overview_table(&o, conf->is_json, &text);
-    else if (st == ST_OK)
+    else
         fputs("raftctl: no host syncs this PATH; start raftctl sync with the same one, or name the directory of a synced file\n", stderr);
     fputs(buf_text(&text), stdout);
-    buf_fini(&text);
-    stored_plan_fini(&s);
-    return st;
+    return ST_OK;
 }
 
 /* A failure does not fail the list. */
@@ -74,7 +73,7 @@ static void read_edits(struct edits *e, struct client *c, int64_t rev)
 
 static void print_edits(const struct edits *e)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     if (!e->count)
         return;
@@ -86,16 +85,14 @@ static void print_edits(const struct edits *e)
     edits_advise(e, &text);
     fflush(stdout);
     fprintf(stderr, "%s\n", buf_text(&text));
-    buf_fini(&text);
 }
 
 static void mention_edits(struct client *c)
 {
-    struct edits e;
+    CLEANUP(edits_fini) struct edits e = {0};
 
     read_edits(&e, c, 0);
     print_edits(&e);
-    edits_fini(&e);
 }
 
 static bool has_failing_host(const struct fleet *f, const struct tree_version *tree)
@@ -114,50 +111,46 @@ static enum status wait_for_hosts(const struct rollout_conf *conf, struct client
     enum status st = rollout_wait(c, c->scope, &(struct rollout_options){.waves.answer_ns = conf->wait_timeout_ns}, ret_error);
     struct tree_version version;
     struct error ignored; /* the verdict is the error */
-    struct fleet f;
+    CLEANUP(fleet_fini) struct fleet f = {0};
 
     if (st != ST_STALE || fleet_read_version(c, c->scope, 0, &version, &ignored) != ST_OK)
         return st;
     if (fleet_read(&f, c, c->scope, FLEET_EXACT, &ignored) == ST_OK && has_failing_host(&f, &version))
         mention_edits(c);
-    fleet_fini(&f);
     return st;
 }
 
 static void print_records(const struct records *rs, struct client *c, bool is_json)
 {
-    struct buf files = {0};
-    struct edits e;
+    CLEANUP(buf_fini) struct buf files = {0};
+    CLEANUP(edits_fini) struct edits e = {0};
 
     read_edits(&e, c, rs->keys.rev);
     edits_describe(&e, EDITS_ALL, &files);
     records_print(rs, buf_slice(&files), is_json);
     if (!is_json && isatty(STDERR_FILENO))
         print_edits(&e);
-    edits_fini(&e);
-    buf_fini(&files);
 }
 
 static enum status print_history(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
 {
-    struct records rs;
-    enum status st = records_read(&rs, c, c->scope, 0, ret_error);
+    CLEANUP(records_fini) struct records rs = {0};
 
+    RETURN_IF_ERROR(records_read(&rs, c, c->scope, 0, ret_error));
     if (rs.is_denied)
-        st = client_explain_denial(c, ADVICE_READ, c->scope, ret_error);
-    else if (st == ST_OK && (rs.count || conf->is_json))
+        return client_explain_denial(c, ADVICE_READ, c->scope, ret_error);
+    if (rs.count || conf->is_json)
         print_records(&rs, c, conf->is_json);
-    else if (st == ST_OK)
+    else
         fputs("raftctl: this PATH has no records; give the PATH of a publish command\n", stderr);
-    records_fini(&rs);
-    return st;
+    return ST_OK;
 }
 
 /* These lines are only for a terminal, because scripts read the table, and cron mails standard error. */
 static enum status mention_records(struct client *c, struct error *ret_error)
 {
-    struct buf text = {0};
-    struct records rs;
+    CLEANUP(buf_fini) struct buf text = {0};
+    CLEANUP(records_fini) struct records rs = {0};
     enum status st = records_read(&rs, c, c->scope, 0, ret_error);
     const struct record *live = records_find_rev(&rs, rs.live_rev);
 
@@ -168,22 +161,20 @@ static enum status mention_records(struct client *c, struct error *ret_error)
     }
     records_describe_rollout(&rs, &text);
     fputs(buf_text(&text), stderr);
-    records_fini(&rs);
-    buf_fini(&text);
     return st;
 }
 
 static enum status abort_rollout(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
 {
     const struct record *live;
-    struct buf text = {0};
-    struct records rs;
+    CLEANUP(buf_fini) struct buf text = {0};
+    CLEANUP(records_fini) struct records rs = {0};
     bool is_aborted = false;
-    enum status st = abort_waves(c, c->scope, &is_aborted, ret_error);
 
-    if (st != ST_OK || is_aborted)
-        return st;
-    st = records_read(&rs, c, c->scope, 0, ret_error);
+    RETURN_IF_ERROR(abort_waves(c, c->scope, &is_aborted, ret_error));
+    if (is_aborted)
+        return ST_OK;
+    RETURN_IF_ERROR(records_read(&rs, c, c->scope, 0, ret_error));
     live = records_find_rev(&rs, rs.live_rev);
     if (live && live->outcome == RECORD_RUNNING)
         buf_append_text(&text, "--abort ends only waves, and the running rollout is published already");
@@ -195,44 +186,37 @@ static enum status abort_rollout(const struct rollout_conf *conf, struct client 
         buf_append_text(&text, ", run raftctl undo ");
         key_to_shell_path(c->scope, &text);
     }
-    if (st == ST_OK)
-        st = error_set(ret_error, ST_NOT_FOUND, "%s", buf_text(&text));
-    records_fini(&rs);
-    buf_fini(&text);
-    return st;
+    return error_set(ret_error, ST_NOT_FOUND, "%s", buf_text(&text));
 }
 
 static enum status forget_hosts(const struct rollout_conf *conf, struct client *c, const struct fleet *f, struct error *ret_error)
 {
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
     bool is_found = false;
-    enum status st = ST_OK;
 
-    for (size_t i = 0; st == ST_OK && i < f->count; i++) {
+    for (size_t i = 0; i < f->count; i++) {
         const struct host *h = &f->hosts[i];
         bool is_named = slice_is(h->name, conf->forget);
         if (!is_named && (h->is_alive || !conf->forgets_missing))
             continue;
         is_found |= is_named;
-        st = fleet_forget(c, c->scope, h->name, ret_error);
+        RETURN_IF_ERROR(fleet_forget(c, c->scope, h->name, ret_error));
         buf_clear(&name);
         escape_name(h->name, &name);
-        if (st == ST_OK)
-            printf("%s: forgotten%s\n", buf_text(&name), h->is_alive ? "; if it is still running, its next report lists it again" : "");
+        printf("%s: forgotten%s\n", buf_text(&name), h->is_alive ? "; if it is still running, its next report lists it again" : "");
     }
-    buf_fini(&name);
-    if (st == ST_OK && *conf->forget && !is_found)
-        st = error_set(ret_error, ST_NOT_FOUND, "no host named \"%s\" syncs %s; run raftctl rollout without --forget for the list",
-                       conf->forget, conf->words[0]);
-    return st;
+    if (*conf->forget && !is_found)
+        return error_set(ret_error, ST_NOT_FOUND, "no host named \"%s\" syncs %s; run raftctl rollout without --forget for the list",
+                         conf->forget, conf->words[0]);
+    return ST_OK;
 }
 
 /* The list has the hosts of one directory, so that the metrics of two directories never count a host twice. */
 static void mention_subdirectories(struct client *c)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
     struct error ignored; /* the hosts have been printed */
-    struct fleet f;
+    CLEANUP(fleet_fini) struct fleet f = {0};
 
     if (fleet_read(&f, c, c->scope, FLEET_BELOW, &ignored) == ST_OK)
         for (size_t i = 0, shown = 0; i < f.count && shown < SUBDIRECTORIES_SHOWN_MAX; i++) {
@@ -243,15 +227,24 @@ static void mention_subdirectories(struct client *c)
             fprintf(stderr, "other hosts sync a subdirectory: raftctl rollout %s\n", buf_text(&path));
             shown++;
         }
-    fleet_fini(&f);
-    buf_fini(&path);
+}
+
+static enum status list_or_forget(const struct rollout_conf *conf, struct client *c, bool forgets, bool *ret_is_failing,
+                                  struct error *ret_error)
+{
+    struct tree_version version;
+    CLEANUP(fleet_fini) struct fleet f = {0};
+
+    RETURN_IF_ERROR(fleet_read_version(c, c->scope, 0, &version, ret_error));
+    RETURN_IF_ERROR(fleet_read(&f, c, c->scope, FLEET_EXACT, ret_error));
+    RETURN_IF_ERROR(forgets ? forget_hosts(conf, c, &f, ret_error) : print_hosts(conf, c, &f, &version, ret_error));
+    *ret_is_failing = has_failing_host(&f, &version);
+    return ST_OK;
 }
 
 static enum status run(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
 {
-    bool forgets = *conf->forget || conf->forgets_missing, is_failing;
-    struct tree_version version;
-    struct fleet f;
+    bool forgets = *conf->forget || conf->forgets_missing, is_failing = false;
     enum status st;
 
     if (conf->aborts) {
@@ -262,30 +255,22 @@ static enum status run(const struct rollout_conf *conf, struct client *c, struct
         return print_history(conf, c, ret_error);
     if (conf->waits)
         return wait_for_hosts(conf, c, ret_error);
-    st = fleet_read_version(c, c->scope, 0, &version, ret_error);
-    if (st != ST_OK)
-        return st;
-    st = fleet_read(&f, c, c->scope, FLEET_EXACT, ret_error);
-    if (st == ST_OK)
-        st = forgets ? forget_hosts(conf, c, &f, ret_error) : print_hosts(conf, c, &f, &version, ret_error);
-    is_failing = st == ST_OK && has_failing_host(&f, &version);
-    fleet_fini(&f);
+    st = list_or_forget(conf, c, forgets, &is_failing, ret_error);
     fflush(stdout);
     if (st != ST_OK || forgets || conf->is_json || conf->is_metrics)
         return st;
     mention_subdirectories(c);
     if (isatty(STDERR_FILENO))
-        st = mention_records(c, ret_error);
-    if (st == ST_OK && (is_failing || isatty(STDERR_FILENO)))
+        RETURN_IF_ERROR(mention_records(c, ret_error));
+    if (is_failing || isatty(STDERR_FILENO))
         mention_edits(c);
-    return st;
+    return ST_OK;
 }
 
 static enum status run_rollout(struct command_call *call, struct error *ret_error)
 {
     const struct rollout_conf *conf = call->conf;
-    struct buf prefix = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf prefix = {0};
 
     if (conf->is_json + conf->is_metrics + conf->aborts + conf->waits + (*conf->forget || conf->forgets_missing) > 1)
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
@@ -294,14 +279,10 @@ static enum status run_rollout(struct command_call *call, struct error *ret_erro
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--history only lists the records; combine it with no other option than --json");
     if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
-    st = path_to_prefix(conf->words[0], &prefix, ret_error);
-    if (st == ST_OK)
-        st = client_open(call->client, &conf->client, ret_error);
+    RETURN_IF_ERROR(path_to_prefix(conf->words[0], &prefix, ret_error));
+    RETURN_IF_ERROR(client_open(call->client, &conf->client, ret_error));
     call->client->scope = buf_slice(&prefix);
-    if (st == ST_OK)
-        st = run(conf, call->client, ret_error);
-    buf_fini(&prefix);
-    return st;
+    return run(conf, call->client, ret_error);
 }
 
 const struct command rollout_command = {

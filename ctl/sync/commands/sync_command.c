@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -94,27 +95,30 @@ static void on_hangup(int number)
     follow_request_update();
 }
 
+static enum status connect_and_update(const struct sync_conf *conf, struct updater *u, struct update *ret_update, struct error *ret_error)
+{
+    struct slice key;
+
+    RETURN_IF_ERROR(client_open(u->client, &conf->client, ret_error));
+    u->mirror->yield.loop = u->client->loop;
+    RETURN_IF_ERROR(update_find_layout(u, &key, ret_error));
+    return update_run(u, ret_update, ret_error);
+}
+
 /* What cannot be removed or finished here is no failure of this run: the update reports what matters for its revision. */
 static enum status sync_once(const struct sync_conf *conf, struct updater *u, struct error *ret_error)
 {
     struct update update = {0};
     struct error warning = {0};
-    struct slice key;
     enum status st;
 
     (void)!install_resume(u->mirror, &u->reload, &warning); /* even if the store is down */
-    st = client_open(u->client, &conf->client, ret_error);
-    u->mirror->yield.loop = u->client->loop;
-    if (st == ST_OK)
-        st = update_find_layout(u, &key, ret_error);
-    if (st == ST_OK)
-        st = update_run(u, &update, ret_error);
+    st = connect_and_update(conf, u, &update, ret_error);
     u->mirror->yield.loop = NULL;
     client_close(u->client);
     if (u->mirror->state_fd >= 0 && mirror_tidy(u->mirror, &warning) != ST_OK)
         fprintf(stderr, "raftctl: warning: %s; remove it by hand\n", warning.text);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(st);
     if (update.rejection.status == ST_NOT_FOUND)
         return error_set(ret_error, ST_NOT_FOUND, "%s", update.rejection.text);
     if (update.rejection.status != ST_OK)
@@ -131,6 +135,7 @@ static enum status sync_once(const struct sync_conf *conf, struct updater *u, st
 static enum status sync_forever(const struct sync_conf *conf, const char *host, struct updater *u, struct error *ret_error)
 {
     struct slice prefix = u->mirror->options.prefix, file = slice_of(prefix.data, prefix.len - 1);
+    CLEANUP(reporter_fini)
     struct reporter reporter = {.client = u->client,
                                 .prefix = prefix,
                                 .host = slice_of_text(host),
@@ -139,8 +144,7 @@ static enum status sync_forever(const struct sync_conf *conf, const char *host, 
     struct health_check health = {.hook = {"health check", conf->health, conf->exec_timeout_ns}, .interval_ns = conf->health_interval_ns};
     struct follow_options options = {&conf->client, u,      conf->reports ? &reporter : NULL, {0}, conf->settle_ns, conf->has_settle,
                                      conf->repairs, &health};
-    struct buf file_host = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf file_host = {0};
 
     buf_append_text(&file_host, host);
     if (!*conf->name && file.len) {
@@ -150,10 +154,7 @@ static enum status sync_forever(const struct sync_conf *conf, const char *host, 
     options.file_host = slice_of(buf_text(&file_host), buf_len(&file_host) < NAME_LEN_MAX ? buf_len(&file_host) : NAME_LEN_MAX);
     reporter_identify(&reporter, u->mirror->state_fd);
     log_init("raftctl");
-    st = follow(&options, ret_error);
-    reporter_fini(&reporter);
-    buf_fini(&file_host);
-    return st;
+    return follow(&options, ret_error);
 }
 
 static enum status sync_target(const struct sync_conf *conf, const char *host, const struct mirror_options *options,
@@ -161,14 +162,14 @@ static enum status sync_target(const struct sync_conf *conf, const char *host, c
 {
     struct client client = {0};
     const struct sigaction stop = {.sa_handler = on_stop_signal}, hangup = {.sa_handler = on_hangup, .sa_flags = SA_RESTART};
-    struct mirror mirror;
+    CLEANUP(mirror_close) struct mirror mirror = {.state_fd = -1};
+    CLEANUP(updater_fini)
     struct updater u = {.mirror = &mirror,
                         .client = &client,
                         .trust.allowed_signers = conf->allowed_signers,
                         .render = {"render", conf->render, conf->exec_timeout_ns},
                         .check = {"check", conf->check, conf->exec_timeout_ns},
                         .reload = {"reload", conf->reload, conf->exec_timeout_ns}};
-    enum status st;
 
     exit_status_at_signal = conf->is_once;
     sigaction(SIGTERM, &stop, NULL);
@@ -176,15 +177,10 @@ static enum status sync_target(const struct sync_conf *conf, const char *host, c
     if (!conf->is_once)
         sigaction(SIGHUP, &hangup, NULL);
     hook_reap_orphans();
-    st = mirror_open(&mirror, options, ret_error);
+    RETURN_IF_ERROR(mirror_open(&mirror, options, ret_error));
     mirror.needs_scrub = !conf->is_once || conf->repairs;
-    if (st == ST_OK)
-        kept_tree_hide_all(&mirror);
-    if (st == ST_OK)
-        st = conf->is_once ? sync_once(conf, &u, ret_error) : sync_forever(conf, host, &u, ret_error);
-    updater_fini(&u);
-    mirror_close(&mirror);
-    return st;
+    kept_tree_hide_all(&mirror);
+    return conf->is_once ? sync_once(conf, &u, ret_error) : sync_forever(conf, host, &u, ret_error);
 }
 
 static bool parse_id(const char *text, uint32_t *ret_id)
@@ -199,10 +195,10 @@ static bool parse_id(const char *text, uint32_t *ret_id)
 /* Takes USER, USER:GROUP or :GROUP, as names or numbers. As in chown(1), "USER:" means the user's login group. */
 static enum status parse_owner(const char *text, struct owner *ret_owner, struct error *ret_error)
 {
-    char *user = mem_text(text), *group = strchr(user, ':');
+    CLEANUP(free_cleanup) char *user = mem_text(text);
+    char *group = strchr(user, ':');
     const struct passwd *account;
     const struct group *found;
-    enum status st = ST_OK;
 
     if (group)
         *group++ = 0;
@@ -210,14 +206,13 @@ static enum status parse_owner(const char *text, struct owner *ret_owner, struct
     found = group && *group ? getgrnam(group) : NULL;
     *ret_owner = (struct owner){account ? account->pw_uid : NO_UID, found ? found->gr_gid : NO_GID};
     if (*user && !account && !parse_id(user, &ret_owner->uid))
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--owner: this host has no user \"%.80s\"; create it, or give USER:GROUP as numbers",
-                       user);
-    else if (group && !*group && account)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--owner: this host has no user \"%.80s\"; create it, or give USER:GROUP as numbers",
+                         user);
+    if (group && !*group && account)
         ret_owner->gid = account->pw_gid;
     else if (group && !found && !parse_id(group, &ret_owner->gid))
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--owner: this host has no group \"%.80s\"; create it, or give its number", group);
-    free(user);
-    return st;
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--owner: this host has no group \"%.80s\"; create it, or give its number", group);
+    return ST_OK;
 }
 
 static const struct command release_command;
@@ -232,8 +227,7 @@ static enum status check_and_sync(struct command_call *call, struct error *ret_e
                                      .chmod = {conf->chmod, umask(0)}};
     char host_name[HOST_NAME_MAX + 1] = "";
     const char *host = *conf->name ? conf->name : host_name;
-    struct buf prefix = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf prefix = {0};
 
     umask(options.chmod.umask);
     if (!*conf->words[0] || !*conf->words[1]) /* an unset variable is an empty word */
@@ -251,22 +245,18 @@ static enum status check_and_sync(struct command_call *call, struct error *ret_e
     if (!*host || strchr(host, '/') || strlen(host) > NAME_LEN_MAX)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--name \"%.80s\": give a name of 1 to %u bytes without a slash", host,
                          NAME_LEN_MAX);
-    st = parse_owner(conf->is_released ? "" : conf->owner, &options.owner, ret_error); /* a retired service may have no user any more */
-    if (st == ST_OK)
-        st = chmod_validate(&options.chmod, ret_error);
-    if (st == ST_OK)
-        st = path_to_prefix(conf->words[0], &prefix, ret_error);
+    /* A retired service may have no user any more. */
+    RETURN_IF_ERROR(parse_owner(conf->is_released ? "" : conf->owner, &options.owner, ret_error));
+    RETURN_IF_ERROR(chmod_validate(&options.chmod, ret_error));
+    RETURN_IF_ERROR(path_to_prefix(conf->words[0], &prefix, ret_error));
     options.prefix = buf_slice(&prefix);
-    if (st == ST_OK && conf->is_released)
-        st = unit_release(&options, slice_of_text(host), &(struct hook){"reload", conf->reload, conf->exec_timeout_ns}, call, ret_error);
-    else if (st == ST_OK && conf->unit_name)
-        st = unit_install(&(struct unit_install){conf->unit_name, conf->words[0], conf->words[1], options.prefix, slice_of_text(host),
-                                                 conf->exec_timeout_ns, conf->allowed_signers, &release_command, &options},
-                          call, ret_error);
-    else if (st == ST_OK)
-        st = sync_target(conf, host, &options, ret_error);
-    buf_fini(&prefix);
-    return st;
+    if (conf->is_released)
+        return unit_release(&options, slice_of_text(host), &(struct hook){"reload", conf->reload, conf->exec_timeout_ns}, call, ret_error);
+    if (conf->unit_name)
+        return unit_install(&(struct unit_install){conf->unit_name, conf->words[0], conf->words[1], options.prefix, slice_of_text(host),
+                                                   conf->exec_timeout_ns, conf->allowed_signers, &release_command, &options},
+                            call, ret_error);
+    return sync_target(conf, host, &options, ret_error);
 }
 
 /* Returns a command that runs these in turn until one fails. Each gets its own shell, so that its `exit` cannot skip the others. */
@@ -275,7 +265,7 @@ static const char *join_commands(struct slice commands, struct buf *joined)
     const char *last = "";
     unsigned count = 0;
 
-    for (const char *command; (command = options_next_value(&commands));) {
+    for (const char *command = options_next_value(&commands); command; command = options_next_value(&commands)) {
         if (!*command)
             continue;
         buf_append_text(joined, count++ ? " && /bin/sh -c " : "/bin/sh -c ");
@@ -288,8 +278,7 @@ static const char *join_commands(struct slice commands, struct buf *joined)
 static enum status run_sync(struct command_call *call, struct error *ret_error)
 {
     struct sync_conf *conf = call->conf;
-    struct buf check = {0}, health = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf check = {0}, health = {0};
 
     if (!conf->words[0] && conf->unit_name)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--install and --uninstall exclude each other; keep one");
@@ -297,10 +286,7 @@ static enum status run_sync(struct command_call *call, struct error *ret_error)
         return unit_uninstall(conf->uninstalled_name, &release_command, ret_error);
     conf->check = join_commands(conf->checks, &check);
     conf->health = join_commands(conf->health_checks, &health);
-    st = check_and_sync(call, ret_error);
-    buf_fini(&check);
-    buf_fini(&health);
-    return st;
+    return check_and_sync(call, ret_error);
 }
 
 static enum status run_release(struct command_call *call, struct error *ret_error)

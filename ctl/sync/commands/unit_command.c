@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/mem.h"
 #include "ctl/sync/commands/commands.h"
@@ -57,40 +58,32 @@ static enum status export_variables(const char *path, const struct settings *s, 
 /* A drop-in may name another file, or a User= that cannot read this one. systemd has then put the settings into the environment. */
 static enum status export_settings(const char *path, struct error *ret_error)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    struct settings settings = {0};
-    struct buf bytes = {0};
-    enum status st = ST_OK;
+    CLEANUP(close_cleanup) int fd = open(path, O_RDONLY | O_CLOEXEC);
+    CLEANUP(settings_fini) struct settings settings = {0};
+    CLEANUP(buf_fini) struct buf bytes = {0};
 
     if (fd < 0 && errno == EACCES && getenv("SYNC_PATH"))
         fprintf(stderr, "raftctl: warning: this user cannot read %s, so its mistakes go unnoticed; make it readable\n", path);
     else if (fd < 0 && errno == ENOENT && getenv("SYNC_PATH"))
         fprintf(stderr, "raftctl: warning: %s does not exist, so the settings come from the environment unchecked\n", path);
     else if (fd < 0 || !text_file_read(fd, ENV_FILE_BYTES_MAX, &bytes))
-        st = error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
+        return error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
     else if (buf_len(&bytes) >= ENV_FILE_BYTES_MAX)
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: the file has %u bytes or more; name a settings file", path, ENV_FILE_BYTES_MAX);
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: the file has %u bytes or more; name a settings file", path, ENV_FILE_BYTES_MAX);
     else
-        st = settings_parse(&settings, path, buf_slice(&bytes), ret_error);
-    if (st == ST_OK)
-        st = export_variables(path, &settings, ret_error);
-    if (fd >= 0)
-        close(fd);
-    settings_fini(&settings);
-    buf_fini(&bytes);
-    return st;
+        RETURN_IF_ERROR(settings_parse(&settings, path, buf_slice(&bytes), ret_error));
+    return export_variables(path, &settings, ret_error);
 }
 
 static void print_command(struct slice arguments)
 {
-    struct buf line = {0};
+    CLEANUP(buf_fini) struct buf line = {0};
 
     while (arguments.len) {
         buf_append_byte(&line, ' ');
         escape_shell_word(slice_cut_at(&arguments, 0), &line);
     }
     printf("raftctl sync%s\n", buf_text(&line));
-    buf_fini(&line);
 }
 
 /* Leaves the first *count places empty, and adds the arguments to *count. The caller frees the result. */
@@ -98,33 +91,30 @@ static char **make_argv(struct buf *arguments, int *count)
 {
     char **argv = mem_zero((buf_len(arguments) + (size_t)*count + 1) * sizeof *argv);
 
-    for (size_t at = arguments->start; at < arguments->end; at += strlen(argv[(*count)++]) + 1)
-        argv[*count] = (char *)arguments->data + at;
+    for (size_t at = arguments->start; at < arguments->end; at += strlen((char *)arguments->data + at) + 1)
+        argv[(*count)++] = (char *)arguments->data + at;
     return argv;
 }
 
 static enum status read_arguments(const char *path, struct buf *arguments, struct error *ret_error)
 {
-    enum status st = export_settings(path, ret_error);
-
-    return st == ST_OK ? settings_arguments(path, get_variable, arguments, ret_error) : st;
+    RETURN_IF_ERROR(export_settings(path, ret_error));
+    return settings_arguments(path, get_variable, arguments, ret_error);
 }
 
 enum status unit_command_run(const struct command *c, const char *path, struct error *ret_error)
 {
-    struct buf arguments = {0};
-    enum status st = read_arguments(path, &arguments, ret_error);
+    CLEANUP(buf_fini) struct buf arguments = {0};
+    CLEANUP(free_cleanup) char **argv = NULL;
     int argc = 1, exit_status;
-    char verb[] = "sync", **argv = make_argv(&arguments, &argc);
+    char verb[] = "sync";
 
+    RETURN_IF_ERROR(read_arguments(path, &arguments, ret_error));
+    argv = make_argv(&arguments, &argc);
     argv[0] = verb;
-    if (st == ST_OK && chdir("/") < 0) /* where the unit runs */
-        st = error_set(ret_error, ST_IO, "cannot change to the directory /: %s", strerror(errno));
-    if (st == ST_OK)
-        st = command_run(c, argc, argv, &exit_status, ret_error);
-    free(argv);
-    buf_fini(&arguments);
-    return st;
+    if (chdir("/") < 0) /* where the unit runs */
+        return error_set(ret_error, ST_IO, "cannot change to the directory /: %s", strerror(errno));
+    return command_run(c, argc, argv, &exit_status, ret_error);
 }
 
 /* A new process image parses the options and the environment like any other, and shows them in ps. */
@@ -143,15 +133,13 @@ static enum status exec_sync(struct buf *arguments, struct error *ret_error)
 static enum status run_unit(struct command_call *call, struct error *ret_error)
 {
     const struct unit_conf *conf = call->conf;
-    struct buf arguments = {0};
-    enum status st = read_arguments(conf->words[0], &arguments, ret_error);
+    CLEANUP(buf_fini) struct buf arguments = {0};
 
-    if (st == ST_OK && conf->is_dry_run)
-        print_command(buf_slice(&arguments));
-    else if (st == ST_OK)
-        st = exec_sync(&arguments, ret_error);
-    buf_fini(&arguments);
-    return st;
+    RETURN_IF_ERROR(read_arguments(conf->words[0], &arguments, ret_error));
+    if (!conf->is_dry_run)
+        return exec_sync(&arguments, ret_error);
+    print_command(buf_slice(&arguments));
+    return ST_OK;
 }
 
 const struct command sync_unit_command = {

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "ctl/client/retry.h"
@@ -91,8 +92,6 @@ struct sync_unit {
 /* Call unit_close even after a failure. */
 static enum status unit_open(struct sync_unit *u, const char *option, const char *name, struct error *ret_error)
 {
-    enum status st;
-
     *u = (struct sync_unit){0};
     if (!*name || name[strspn(name, NAME_CHARACTERS)] || strlen(name) > UNIT_NAME_LEN_MAX)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "%s \"%.120s\": give a name of up to %d letters, digits and :_.-, such as app",
@@ -103,8 +102,8 @@ static enum status unit_open(struct sync_unit *u, const char *option, const char
     buf_printf(&u->name, "raftfs-sync@%s.service", name);
     buf_printf(&u->path, SETTINGS_DIR "/%s.env", name);
     buf_printf(&u->old_path, "%s.old", buf_text(&u->path));
-    st = manager_check(buf_text(&u->name), ret_error);
-    return st == ST_OK ? machine_read(buf_text(&u->path), &u->found, ret_error) : st;
+    RETURN_IF_ERROR(manager_check(buf_text(&u->name), ret_error));
+    return machine_read(buf_text(&u->path), &u->found, ret_error);
 }
 
 static void unit_close(struct sync_unit *u)
@@ -118,18 +117,14 @@ static void unit_close(struct sync_unit *u)
 /* The file may hold a password. An earlier one may have been edited by hand, so it is kept. */
 static enum status save(struct sync_unit *u, struct slice text, struct error *ret_error)
 {
-    enum status st = machine_make_dirs(SETTINGS_DIR, ret_error);
-
-    if (st == ST_OK && buf_len(&u->found) && !slice_equal(buf_slice(&u->found), text)) {
-        st = machine_write(buf_text(&u->old_path), buf_slice(&u->found), MACHINE_ROOT, ret_error);
-        if (st == ST_OK)
-            printf("kept the previous settings as %s\n", buf_text(&u->old_path));
+    RETURN_IF_ERROR(machine_make_dirs(SETTINGS_DIR, ret_error));
+    if (buf_len(&u->found) && !slice_equal(buf_slice(&u->found), text)) {
+        RETURN_IF_ERROR(machine_write(buf_text(&u->old_path), buf_slice(&u->found), MACHINE_ROOT, ret_error));
+        printf("kept the previous settings as %s\n", buf_text(&u->old_path));
     }
-    if (st == ST_OK)
-        st = machine_write(buf_text(&u->path), text, MACHINE_ROOT, ret_error);
-    if (st == ST_OK)
-        printf("wrote %s\n", buf_text(&u->path));
-    return st;
+    RETURN_IF_ERROR(machine_write(buf_text(&u->path), text, MACHINE_ROOT, ret_error));
+    printf("wrote %s\n", buf_text(&u->path));
+    return ST_OK;
 }
 
 /* Ignores final slashes. */
@@ -143,15 +138,11 @@ static bool has_other_path(const struct settings *a, const struct settings *b, c
 
 static bool has_other_target(struct sync_unit *u, struct slice text)
 {
-    struct settings before = {0}, after = {0};
+    CLEANUP(settings_fini) struct settings before = {0}, after = {0};
     struct error ignored;
-    bool differs = settings_parse(&before, "", buf_slice(&u->found), &ignored) == ST_OK &&
-                   settings_parse(&after, "", text, &ignored) == ST_OK &&
-                   (has_other_path(&before, &after, "SYNC_PATH") || has_other_path(&before, &after, "SYNC_DIR"));
 
-    settings_fini(&before);
-    settings_fini(&after);
-    return differs;
+    return settings_parse(&before, "", buf_slice(&u->found), &ignored) == ST_OK && settings_parse(&after, "", text, &ignored) == ST_OK &&
+           (has_other_path(&before, &after, "SYNC_PATH") || has_other_path(&before, &after, "SYNC_DIR"));
 }
 
 /* ---- the first version ---- */
@@ -166,9 +157,14 @@ struct waiter {
     struct buf report_name; /* of the new process; empty until it has reported */
 };
 
+static void waiter_fini(struct waiter *w)
+{
+    buf_fini(&w->report_name);
+}
+
 static enum status take_report(const struct waiter *w, const struct report *r, int64_t *ret_rev, struct error *ret_error)
 {
-    struct slice error = r->error.len ? r->error : r->health == HEALTH_FAILING ? r->health_error : slice_of(NULL, 0);
+    struct slice error = !r->error.len && r->health == HEALTH_FAILING ? r->health_error : r->error;
 
     if (r->is_checking || (!error.len && !r->rev))
         return ST_OK;
@@ -184,12 +180,13 @@ static enum status take_report(const struct waiter *w, const struct report *r, i
 /* Sets *ret_rev once the host runs a version. */
 static enum status read_report(struct waiter *w, struct slice prefix, struct slice file, int64_t *ret_rev, struct error *ret_error)
 {
-    struct fleet f;
+    CLEANUP(fleet_fini) struct fleet f = {0};
     enum status st = fleet_read(&f, w->client, prefix, FLEET_EXACT, ret_error);
 
     if (st == ST_PERMISSION_DENIED && file.len)
-        st = ST_OK; /* the user has rights only on PATH, so that is a directory */
-    for (size_t n = 0; st == ST_OK && !*ret_rev && n < f.count; n++) {
+        return ST_OK; /* the user has rights only on PATH, so that is a directory */
+    RETURN_IF_ERROR(st);
+    for (size_t n = 0; !*ret_rev && n < f.count; n++) {
         const struct host *h = &f.hosts[n];
         bool has_read = h->report.candidate || h->report.seen_rev >= w->start_rev; /* a host in a wave reports no seen_rev */
         if (!h->is_alive || h->report_rev <= w->start_rev || !has_read || !unit_owns_report(h, w->install->host, file))
@@ -197,37 +194,34 @@ static enum status read_report(struct waiter *w, struct slice prefix, struct sli
         w->report_prefix = prefix;
         buf_clear(&w->report_name);
         buf_append_slice(&w->report_name, h->name);
-        st = take_report(w, &h->report, ret_rev, ret_error);
+        RETURN_IF_ERROR(take_report(w, &h->report, ret_rev, ret_error));
     }
-    fleet_fini(&f);
-    return st;
+    return ST_OK;
 }
 
 /* Lists the directory or file PATH without values. Call key_set_fini even after a failure. */
 static enum status list_path(const struct waiter *w, struct key_set *keys, struct error *ret_error)
 {
     struct slice prefix = w->install->prefix;
-    enum status st;
 
     key_set_init(keys);
     keys->is_keys_only = true;
-    st = listing_read_prefix(keys, w->client, prefix, ret_error);
-    if (st == ST_OK && !keys->count && prefix.len > 1)
-        st = key_set_read(keys, w->client, slice_of(prefix.data, prefix.len - 1), slice_of(NULL, 0), ret_error);
-    return st;
+    RETURN_IF_ERROR(listing_read_prefix(keys, w->client, prefix, ret_error));
+    if (!keys->count && prefix.len > 1)
+        RETURN_IF_ERROR(key_set_read(keys, w->client, slice_of(prefix.data, prefix.len - 1), slice_of(NULL, 0), ret_error));
+    return ST_OK;
 }
 
 /* Sets the deadline to when PATH would have arrived on the slowest supported link. etcd lists no sizes, so only its keys count. */
 static enum status extend_deadline(const struct waiter *w, int64_t *deadline_ns, struct error *ret_error)
 {
-    struct key_set keys;
+    CLEANUP(key_set_fini) struct key_set keys = {0};
     enum status st = list_path(w, &keys, ret_error);
     uint64_t bytes = 0;
 
     for (size_t n = 0; n < keys.count; n++)
         bytes += FETCH_BYTES_PER_KEY + keys.list[n]->key.len + value_size_of(keys.list[n]);
     *deadline_ns = clock_monotonic_ns() + (int64_t)(bytes / FETCH_BYTES_PER_S) * NS_PER_S;
-    key_set_fini(&keys);
     return st == ST_PERMISSION_DENIED ? ST_OK : st; /* the directory is empty, and the user may not read a file of its name */
 }
 
@@ -253,86 +247,80 @@ static enum status await_version(struct waiter *w, struct error *ret_error)
     const struct unit_install *i = w->install;
     struct slice key = slice_of(i->prefix.data, i->prefix.len - 1), parent = key.len ? parent_prefix(key) : key;
     int64_t deadline_ns = clock_monotonic_ns() + FETCH_WAIT_NS + COMMAND_COUNT * i->exec_timeout_ns, rev = 0;
-    enum status st = ST_OK;
     bool is_extended = false;
 
-    while (st == ST_OK && !rev) {
+    while (!rev) {
         retry_pause(w->client->loop, POLL_NS);
-        st = read_report(w, i->prefix, slice_of(NULL, 0), &rev, ret_error);
-        if (st == ST_OK && !rev && key.len)
-            st = read_report(w, parent, slice_behind(key, parent.len), &rev, ret_error);
-        if (st == ST_OK)
-            st = check_running(w, ret_error);
-        if (st != ST_OK || rev || clock_monotonic_ns() <= deadline_ns)
+        RETURN_IF_ERROR(read_report(w, i->prefix, slice_of(NULL, 0), &rev, ret_error));
+        if (!rev && key.len)
+            RETURN_IF_ERROR(read_report(w, parent, slice_behind(key, parent.len), &rev, ret_error));
+        RETURN_IF_ERROR(check_running(w, ret_error));
+        if (rev || clock_monotonic_ns() <= deadline_ns)
             continue;
         if (is_extended)
             return error_set(ret_error, ST_TIMEOUT, "%s is running, but has reported no version; see its log", w->unit);
-        st = extend_deadline(w, &deadline_ns, ret_error);
+        RETURN_IF_ERROR(extend_deadline(w, &deadline_ns, ret_error));
         is_extended = true;
     }
-    if (st == ST_OK)
-        printf("%s is enabled, and runs revision %" PRId64 "\n", w->unit, rev);
-    return st;
+    printf("%s is enabled, and runs revision %" PRId64 "\n", w->unit, rev);
+    return ST_OK;
 }
 
 /* ---- installing ---- */
 
 static enum status check_published(const struct waiter *w, struct error *ret_error)
 {
-    struct key_set keys;
+    CLEANUP(key_set_fini) struct key_set keys = {0};
     enum status st = list_path(w, &keys, ret_error);
 
     if ((st == ST_OK || st == ST_PERMISSION_DENIED) && !keys.count)
         st = error_set(ret_error, ST_NOT_FOUND, "%s is not in the store; check PATH, or publish it", w->install->path);
-    key_set_fini(&keys);
     return st;
 }
 
 /* Finds the mistakes that need no stop of the running unit. A new unit may be installed before these things exist. */
 static enum status check_replacement(const struct waiter *w, struct error *ret_error)
 {
-    char *dir = mem_text(w->install->dir);
-    struct error why;
-    enum status st = trust_check_setup(&(struct trust){.allowed_signers = w->install->allowed_signers}, &why);
+    CLEANUP(free_cleanup) char *dir = mem_text(w->install->dir);
 
-    if (st == ST_OK && access(dirname(dir), F_OK) < 0)
-        st = error_set(&why, ST_IO, "cannot open the parent of %s: %s", w->install->dir, strerror(errno));
-    if (st == ST_OK)
-        st = check_published(w, &why);
-    free(dir);
-    return st == ST_OK ? st : error_set(ret_error, ST_BAD_ARGUMENT, "%s keeps running as it is: %s", w->unit, why.text);
+    RETURN_IF_ERROR(trust_check_setup(&(struct trust){.allowed_signers = w->install->allowed_signers}, ret_error));
+    if (access(dirname(dir), F_OK) < 0)
+        return error_set(ret_error, ST_IO, "cannot open the parent of %s: %s", w->install->dir, strerror(errno));
+    return check_published(w, ret_error);
 }
 
 /* The unit is started even if the store fails after the stop. */
 static enum status start(struct waiter *w, struct error *ret_error)
 {
-    enum status st = manager_do("stop", w->unit, ret_error), read_st;
+    enum status read_st;
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(manager_do("stop", w->unit, ret_error));
     loop_run_once(w->client->loop, 0);
     read_st = read_current_revision(w->client, w->install->prefix, &w->start_rev, ret_error);
-    st = manager_do("enable", w->unit, ret_error);
-    if (st == ST_OK)
-        st = read_st;
-    return st == ST_OK ? await_version(w, ret_error) : st;
+    RETURN_IF_ERROR(manager_do("enable", w->unit, ret_error));
+    RETURN_IF_ERROR(read_st);
+    return await_version(w, ret_error);
+}
+
+static enum status start_previous(struct waiter *w, struct sync_unit *u, struct error *ret_error)
+{
+    struct error why;
+
+    if (rename(buf_text(&u->old_path), buf_text(&u->path)) < 0) /* needs no free space */
+        return error_set(ret_error, ST_IO, "%s: cannot rename the file: %s", buf_text(&u->old_path), strerror(errno));
+    RETURN_IF_ERROR(machine_sync_dir(SETTINGS_DIR, ret_error));
+    RETURN_IF_ERROR(manager_do("stop", w->unit, ret_error));
+    loop_run_once(w->client->loop, 0);
+    if (buf_len(&w->report_name) && fleet_forget(w->client, w->report_prefix, buf_slice(&w->report_name), &why) != ST_OK)
+        fprintf(stderr, "raftctl: warning: the failed attempt may still be listed; see raftctl rollout: %s\n", why.text);
+    return manager_do("start", w->unit, ret_error);
 }
 
 static void fall_back(struct waiter *w, struct sync_unit *u)
 {
     struct error why;
-    enum status st = rename(buf_text(&u->old_path), buf_text(&u->path)) == 0 /* needs no free space */
-                         ? machine_sync_dir(SETTINGS_DIR, &why)
-                         : error_set(&why, ST_IO, "%s: cannot rename the file: %s", buf_text(&u->old_path), strerror(errno));
 
-    if (st == ST_OK)
-        st = manager_do("stop", w->unit, &why);
-    loop_run_once(w->client->loop, 0);
-    if (st == ST_OK && buf_len(&w->report_name) && fleet_forget(w->client, w->report_prefix, buf_slice(&w->report_name), &why) != ST_OK)
-        fprintf(stderr, "raftctl: warning: the failed attempt may still be listed; see raftctl rollout: %s\n", why.text);
-    if (st == ST_OK)
-        st = manager_do("start", w->unit, &why);
-    if (st == ST_OK)
+    if (start_previous(w, u, &why) == ST_OK)
         fprintf(stderr, "raftctl: %s runs with its previous settings again\n", w->unit);
     else
         fprintf(stderr, "raftctl: warning: cannot return to the previous settings: %s\n", why.text);
@@ -350,55 +338,46 @@ static void release_previous(const struct unit_install *i, struct sync_unit *u)
 
 enum status unit_install(const struct unit_install *i, const struct command_call *call, struct error *ret_error)
 {
-    struct waiter w = {.install = i, .client = call->client};
-    struct buf text = {0};
-    struct error ignored;
-    struct sync_unit u;
-    enum status st = unit_open(&u, "--install", i->name, ret_error);
+    CLEANUP(waiter_fini) struct waiter w = {.install = i, .client = call->client};
+    CLEANUP(unit_close) struct sync_unit u = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
+    struct error why;
+    enum status st;
 
+    RETURN_IF_ERROR(unit_open(&u, "--install", i->name, ret_error));
     w.unit = buf_text(&u.name);
-    if (st == ST_OK)
-        st = translate(i, call, &text, ret_error);
-    if (st == ST_OK && buf_len(&u.found) && !slice_equal(buf_slice(&u.found), buf_slice(&text)))
-        w.has_fallback = manager_check_active(w.unit, &ignored) == ST_OK;
-    if (st == ST_OK)
-        st = client_open(w.client, call->conf, ret_error);
+    RETURN_IF_ERROR(translate(i, call, &text, ret_error));
+    if (buf_len(&u.found) && !slice_equal(buf_slice(&u.found), buf_slice(&text)))
+        w.has_fallback = manager_check_active(w.unit, &why) == ST_OK;
+    RETURN_IF_ERROR(client_open(w.client, call->conf, ret_error));
     w.client->scope = i->prefix;
-    if (st == ST_OK)
-        st = read_current_revision(w.client, i->prefix, &w.start_rev, ret_error);
-    if (st == ST_OK && w.has_fallback)
-        st = check_replacement(&w, ret_error);
-    if (st == ST_OK)
-        st = save(&u, buf_slice(&text), ret_error);
-    if (st == ST_OK && (st = start(&w, ret_error)) != ST_OK && w.has_fallback)
+    RETURN_IF_ERROR(read_current_revision(w.client, i->prefix, &w.start_rev, ret_error));
+    if (w.has_fallback && check_replacement(&w, &why) != ST_OK)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s keeps running as it is: %s", w.unit, why.text);
+    RETURN_IF_ERROR(save(&u, buf_slice(&text), ret_error));
+    st = start(&w, ret_error);
+    if (st != ST_OK && w.has_fallback)
         fall_back(&w, &u);
-    if (st == ST_OK && has_other_target(&u, buf_slice(&text)))
+    RETURN_IF_ERROR(st);
+    if (has_other_target(&u, buf_slice(&text)))
         release_previous(i, &u);
-    unit_close(&u);
-    buf_fini(&text);
-    buf_fini(&w.report_name);
-    return st;
+    return ST_OK;
 }
 
 enum status unit_uninstall(const char *name, const struct command *release, struct error *ret_error)
 {
-    struct sync_unit u;
+    CLEANUP(unit_close) struct sync_unit u = {0};
     struct error why;
-    enum status st = unit_open(&u, "--uninstall", name, ret_error);
 
-    if (st == ST_OK && access(buf_text(&u.path), F_OK) < 0)
-        st = error_set(ret_error, ST_NOT_FOUND, "no sync is installed as %s; each has a file NAME.env in " SETTINGS_DIR, name);
-    if (st == ST_OK)
-        st = manager_do("disable", buf_text(&u.name), ret_error);
-    if (st == ST_OK && unit_command_run(release, buf_text(&u.path), &why) != ST_OK)
-        st = error_set(ret_error, ST_IO, "%s is disabled, but its files are not released; fix the cause, and repeat the command: %s",
-                       buf_text(&u.name), why.text);
-    if (st == ST_OK)
-        st = machine_remove(buf_text(&u.old_path), ret_error);
-    if (st == ST_OK)
-        st = machine_remove(buf_text(&u.path), ret_error);
-    if (st == ST_OK)
-        printf("%s was uninstalled\n", buf_text(&u.name));
-    unit_close(&u);
-    return st;
+    RETURN_IF_ERROR(unit_open(&u, "--uninstall", name, ret_error));
+    if (access(buf_text(&u.path), F_OK) < 0)
+        return error_set(ret_error, ST_NOT_FOUND, "no sync is installed as %s; each has a file NAME.env in " SETTINGS_DIR, name);
+    RETURN_IF_ERROR(manager_do("disable", buf_text(&u.name), ret_error));
+    if (unit_command_run(release, buf_text(&u.path), &why) != ST_OK)
+        return error_set(ret_error, ST_IO, "%s is disabled, but its files are not released; fix the cause, and repeat the command: %s",
+                         buf_text(&u.name), why.text);
+    RETURN_IF_ERROR(machine_remove(buf_text(&u.old_path), ret_error));
+    RETURN_IF_ERROR(machine_remove(buf_text(&u.path), ret_error));
+    printf("%s was uninstalled\n", buf_text(&u.name));
+    return ST_OK;
 }

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "ctl/admin/runner.h"
 #include "ctl/certs/identity.h"
@@ -17,15 +18,12 @@
 
 static bool is_other_machine(struct slice user)
 {
-    struct buf certificate = {0};
+    CLEANUP(buf_fini) struct buf certificate = {0};
     struct identity own;
     struct error ignored;
-    bool is_other = slice_has_prefix(user, slice_of_text(CERT_USER_BEGIN)) &&
-                    machine_read(MACHINE_MOUNT_CERT, &certificate, &ignored) == ST_OK && identity_read(buf_slice(&certificate), &own) &&
-                    !slice_is(user, own.common_name);
 
-    buf_fini(&certificate);
-    return is_other;
+    return slice_has_prefix(user, slice_of_text(CERT_USER_BEGIN)) && machine_read(MACHINE_MOUNT_CERT, &certificate, &ignored) == ST_OK &&
+           identity_read(buf_slice(&certificate), &own) && !slice_is(user, own.common_name);
 }
 
 /* A report has the name HOST or HOST:FILE, and ~USER after it if another machine has that name. An alias is a displaced process's. */
@@ -44,31 +42,29 @@ bool unit_owns_report(const struct host *h, struct slice host, struct slice file
 static enum status forget_in(struct client *c, const struct mirror *m, struct slice host, struct slice prefix, struct slice file,
                              struct error *ret_error)
 {
-    struct buf dir = {0};
-    struct fleet f;
-    enum status st = fleet_read(&f, c, prefix, FLEET_EXACT, ret_error);
+    CLEANUP(buf_fini) struct buf dir = {0};
+    CLEANUP(fleet_fini) struct fleet f = {0};
 
+    RETURN_IF_ERROR(fleet_read(&f, c, prefix, FLEET_EXACT, ret_error));
     escape_name(buf_slice(&m->path), &dir);
-    for (size_t i = 0; st == ST_OK && i < f.count; i++)
+    for (size_t i = 0; i < f.count; i++)
         if (unit_owns_report(&f.hosts[i], host, file) && (!buf_len(&dir) || slice_equal(f.hosts[i].report.dir, buf_slice(&dir))))
-            st = fleet_forget(c, prefix, f.hosts[i].name, ret_error);
-    fleet_fini(&f);
-    buf_fini(&dir);
-    return st == ST_PERMISSION_DENIED && file.len ? ST_OK : st; /* the user has rights only on PATH, so that is a directory */
+            RETURN_IF_ERROR(fleet_forget(c, prefix, f.hosts[i].name, ret_error));
+    return ST_OK;
 }
 
-static void forget(const struct mirror *m, struct slice host, const struct command_call *call)
+static enum status forget(const struct mirror *m, struct slice host, const struct command_call *call, struct error *ret_error)
 {
-    struct slice prefix = m->options.prefix, key = slice_of(prefix.data, prefix.len - 1);
-    struct error why;
-    enum status st = client_open(call->client, call->conf, &why);
+    struct slice prefix = m->options.prefix, key = slice_of(prefix.data, prefix.len - 1), file;
+    enum status st;
 
-    if (st == ST_OK)
-        st = forget_in(call->client, m, host, prefix, slice_of(NULL, 0), &why);
-    if (st == ST_OK && key.len)
-        st = forget_in(call->client, m, host, parent_prefix(key), slice_behind(key, parent_prefix(key).len), &why);
-    if (st != ST_OK)
-        fprintf(stderr, "raftctl: warning: this host may still be listed; remove it with raftctl rollout --forget: %s\n", why.text);
+    RETURN_IF_ERROR(client_open(call->client, call->conf, ret_error));
+    RETURN_IF_ERROR(forget_in(call->client, m, host, prefix, slice_of(NULL, 0), ret_error));
+    if (!key.len)
+        return ST_OK;
+    file = slice_behind(key, parent_prefix(key).len);
+    st = forget_in(call->client, m, host, parent_prefix(key), file, ret_error);
+    return st == ST_PERMISSION_DENIED && file.len ? ST_OK : st; /* the user has rights only on PATH, so that is a directory */
 }
 
 /* ---- the state directory ---- */
@@ -97,7 +93,8 @@ enum status unit_release(const struct mirror_options *options, struct slice host
                          const struct command_call *call, struct error *ret_error)
 {
     struct mirror_options forced = *options;
-    struct mirror m;
+    CLEANUP(mirror_close) struct mirror m = {.state_fd = -1};
+    struct error why;
     enum status st;
 
     forced.is_forced = true; /* the target may have foreign files, and nothing is installed */
@@ -106,7 +103,7 @@ enum status unit_release(const struct mirror_options *options, struct slice host
         st = remove_state(&m, reload, ret_error);
     else if (st == ST_BUSY || !walk_exists(AT_FDCWD, buf_text(&m.state_path))) /* another sync has taken it over, or there is none */
         st = ST_OK;
-    forget(&m, host, call);
-    mirror_close(&m);
+    if (forget(&m, host, call, &why) != ST_OK)
+        fprintf(stderr, "raftctl: warning: this host may still be listed; remove it with raftctl rollout --forget: %s\n", why.text);
     return st;
 }

@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <strings.h>
 
+#include "common/cleanup.h"
 #include "common/options.h"
 #include "common/suggest.h"
 
@@ -68,31 +69,33 @@ static enum status add_line(struct settings *s, const char *path, struct env_lin
     return ST_OK;
 }
 
+static void env_line_cleanup(struct env_line *l)
+{
+    buf_fini(&l->value);
+}
+
 static void read_as_older(struct slice text, enum env_dialect dialect, struct env_file *out)
 {
     struct text_lines lines = {.rest = text};
-    struct env_line l = {0};
+    CLEANUP(env_line_cleanup) struct env_line l = {0};
 
     while (env_line_next(&lines, dialect, &l))
         if (l.is_valid)
             env_file_add(out, l.name, buf_slice(&l.value));
-    buf_fini(&l.value);
 }
 
 enum status settings_parse(struct settings *s, const char *path, struct slice bytes, struct error *ret_error)
 {
-    struct buf text = {0};
-    enum status st = text_decode(path, bytes, &text, ret_error);
-    struct text_lines lines = {.rest = buf_slice(&text)};
-    struct env_line l = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
+    CLEANUP(env_line_cleanup) struct env_line l = {0};
 
-    while (st == ST_OK && env_line_next(&lines, ENV_CURRENT, &l))
-        st = add_line(s, path, &l, ret_error);
-    for (enum env_dialect d = 0; st == ST_OK && d < ENV_CURRENT; d++)
+    if (text_decode(path, bytes, &text, ret_error) != ST_OK)
+        return ST_NOT_UNDERSTOOD;
+    for (struct text_lines lines = {.rest = buf_slice(&text)}; env_line_next(&lines, ENV_CURRENT, &l);)
+        RETURN_IF_ERROR(add_line(s, path, &l, ret_error));
+    for (enum env_dialect d = 0; d < ENV_CURRENT; d++)
         read_as_older(buf_slice(&text), d, &s->by_older[d]);
-    buf_fini(&l.value);
-    buf_fini(&text);
-    return st == ST_OK ? ST_OK : ST_NOT_UNDERSTOOD;
+    return ST_OK;
 }
 
 void settings_fini(struct settings *s)
@@ -171,8 +174,10 @@ enum status settings_arguments(const char *path, const char *(*get_fn)(const cha
             buf_append_text(out, "--");
         else if (s->kind == SETTING_ARGUMENT)
             buf_append_text(out, value);
+        else if (*value && s->kind == SETTING_BOOL)
+            buf_printf(out, "%s=%s", s->option, is_on ? "true" : "false");
         else if (*value)
-            buf_printf(out, "%s=%s", s->option, s->kind != SETTING_BOOL ? value : is_on ? "true" : "false");
+            buf_printf(out, "%s=%s", s->option, value);
         else
             continue;
         buf_append_byte(out, 0);
