@@ -6,6 +6,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/text_file.h"
 
 #define INPUT_BYTES_MAX 4096u
@@ -63,19 +64,18 @@ static enum status read_file(const char *path, struct buf *ret_password, struct 
 enum status new_password_read(const char *file, struct buf *ret_password, struct error *ret_error)
 {
     static const struct rlimit none;
-    enum status st;
 
     if (setrlimit(RLIMIT_CORE, &none) < 0)
         return error_set(ret_error, ST_IO, "cannot disable core dumps, which would contain the password");
     if (*file)
-        st = read_file(file, ret_password, ret_error);
+        RETURN_IF_ERROR(read_file(file, ret_password, ret_error));
     else if (isatty(STDIN_FILENO))
-        st = prompt(ret_password, ret_error);
+        RETURN_IF_ERROR(prompt(ret_password, ret_error));
     else
-        st = read_line(stdin, "standard input", ret_password, ret_error);
-    if (st == ST_OK && !buf_len(ret_password))
+        RETURN_IF_ERROR(read_line(stdin, "standard input", ret_password, ret_error));
+    if (!buf_len(ret_password))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "the new password is empty; type it in a terminal, or give it in the first line of --password-file or of "
                          "standard input");
-    return st;
+    return ST_OK;
 }

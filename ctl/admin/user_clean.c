@@ -2,6 +2,7 @@
 /* raftctl user clean: deletes everything that counts against the limits of a user (proto/reserved.h). It can be repeated. */
 #include <inttypes.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/leases.h"
@@ -61,23 +62,27 @@ static void on_key(void *arg, Mvccpb__KeyValue *kv)
         flush(c);
 }
 
+static enum status scan_family(struct cleaner *c)
+{
+    const struct store_scan scan = {.prefix = c->prefix, .is_keys_only = true, .is_transient = true, .key_fn = on_key, .arg = c};
+    CLEANUP(store_view_fini) struct store_view v = {0};
+
+    store_view_init(&v, c->client);
+    RETURN_IF_ERROR(store_view_scan(&v, &scan, c->error));
+    return v.is_raftd ? ST_OK : error_set(c->error, ST_BAD_ARGUMENT, "the store is etcd, which does not record the user who wrote a key");
+}
+
 static enum status clean_family(struct client *client, const struct key_family *f, struct slice user, struct error *ret_error)
 {
     struct cleaner c = {.client = client, .user = user, .prefix = f->prefix, .batch.key = f->prefix, .error = ret_error};
 
     do {
-        struct store_view v;
         enum status st;
         c.must_rescan = false;
-        store_view_init(&v, client);
-        st = store_view_scan(
-            &v, &(struct store_scan){.prefix = f->prefix, .is_keys_only = true, .is_transient = true, .key_fn = on_key, .arg = &c},
-            ret_error);
-        if (st == ST_OK && !v.is_raftd)
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "the store is etcd, which does not record the user who wrote a key");
-        c.st = c.st == ST_OK ? st : c.st;
+        st = scan_family(&c);
+        if (c.st == ST_OK)
+            c.st = st;
         flush(&c);
-        store_view_fini(&v);
     } while (c.st == ST_OK && c.must_rescan);
     if (c.deleted)
         admin_print("%s: %" PRId64 " deleted%s", f->name, c.deleted, f->holds_rollback ? "; their publications stay" : "");
@@ -87,13 +92,10 @@ static enum status clean_family(struct client *client, const struct key_family *
 static enum status list_leases(struct client *c, struct slice user, struct arena *arena, Etcdserverpb__LeaseLeasesResponse **ret_list,
                                struct error *ret_error)
 {
-    struct buf request = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
 
     wire_bytes(&request, LEASE_LIST_USER, user);
-    st = rpc_call(c, RPC_LEASE_LIST, buf_slice(&request), arena, ret_list, ret_error);
-    buf_fini(&request);
-    return st;
+    return rpc_call(c, RPC_LEASE_LIST, buf_slice(&request), arena, ret_list, ret_error);
 }
 
 static bool has_lease(const Etcdserverpb__LeaseLeasesResponse *r, int64_t id)
@@ -109,38 +111,43 @@ static enum status keep_records(struct client *c, struct slice user, struct erro
 {
     Etcdserverpb__LeaseLeasesResponse *r = NULL;
     struct slice directory;
-    struct key_set k;
-    enum status st;
+    CLEANUP(key_set_fini) struct key_set k = {0};
 
     key_set_init(&k);
     k.has_authors = true;
-    st = list_leases(c, user, &k.arena, &r, ret_error);
-    if (st == ST_OK)
-        st = plan_list_staged(&k, c, slice_of_text("/"), ret_error);
-    for (size_t i = 0; st == ST_OK && i < k.count; i++)
+    RETURN_IF_ERROR(list_leases(c, user, &k.arena, &r, ret_error));
+    RETURN_IF_ERROR(plan_list_staged(&k, c, slice_of_text("/"), ret_error));
+    for (size_t i = 0; i < k.count; i++)
         if (plan_key_parse(key_of(k.list[i]), PART_RECORDS, &directory) && (is_author(k.list[i], user) || has_lease(r, k.list[i]->lease)))
-            st = records_take_over(c, directory, ret_error);
-    key_set_fini(&k);
-    return st;
+            RETURN_IF_ERROR(records_take_over(c, directory, ret_error));
+    return ST_OK;
+}
+
+/* Counts the revoked leases, also those before a failure. */
+static enum status revoke_listed(struct client *c, const Etcdserverpb__LeaseLeasesResponse *r, size_t *count, struct error *ret_error)
+{
+    for (*count = 0; *count < r->n_leases; ++*count) {
+        enum status st = rpc_revoke_lease(c, r->leases[*count]->id, ret_error);
+        if (st != ST_LEASE_NOT_FOUND)
+            RETURN_IF_ERROR(st);
+    }
+    return ST_OK;
 }
 
 static enum status revoke_leases(struct client *c, struct slice user, struct error *ret_error)
 {
     Etcdserverpb__LeaseLeasesResponse *r = NULL;
-    struct arena arena;
-    size_t count = 0;
+    CLEANUP(arena_fini) struct arena arena = {0};
+    size_t count;
     enum status st;
 
     arena_init(&arena);
-    st = list_leases(c, user, &arena, &r, ret_error);
-    while (st == ST_OK && r->is_filtered && count < r->n_leases) { /* an older member lists the leases of all users */
-        st = rpc_revoke_lease(c, r->leases[count]->id, ret_error);
-        st = st == ST_LEASE_NOT_FOUND ? ST_OK : st;
-        count += st == ST_OK;
-    }
+    RETURN_IF_ERROR(list_leases(c, user, &arena, &r, ret_error));
+    if (!r->is_filtered) /* an older member lists the leases of all users */
+        return ST_OK;
+    st = revoke_listed(c, r, &count, ret_error);
     if (count)
         admin_print("leases: %zu revoked", count);
-    arena_fini(&arena);
     return st;
 }
 
@@ -149,22 +156,19 @@ static enum status clean_user(struct command_call *call, struct error *ret_error
     const struct admin_args *a = call->conf;
     struct slice user = slice_of_text(a->words[0]);
     bool exists = false;
-    enum status st = user_exists(call->client, a->words[0], &exists, ret_error);
 
-    if (st == ST_OK && exists && !a->is_forced)
+    RETURN_IF_ERROR(user_exists(call->client, a->words[0], &exists, ret_error));
+    if (exists && !a->is_forced)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "user \"%s\" still exists, and its programs would lose their locks; remove the user first, or add --force",
                          a->words[0]);
-    if (st == ST_OK)
-        st = keep_records(call->client, user, ret_error);
-    for (const struct key_family *f = key_families; st == ST_OK && f < key_families + FAMILY_COUNT; f++)
+    RETURN_IF_ERROR(keep_records(call->client, user, ret_error));
+    for (const struct key_family *f = key_families; f < key_families + FAMILY_COUNT; f++)
         if (f->user_keys_max)
-            st = clean_family(call->client, f, user, ret_error);
-    if (st == ST_OK)
-        st = revoke_leases(call->client, user, ret_error);
-    if (st == ST_OK)
-        admin_print("user %s has no leftovers now", a->words[0]);
-    return st;
+            RETURN_IF_ERROR(clean_family(call->client, f, user, ret_error));
+    RETURN_IF_ERROR(revoke_leases(call->client, user, ret_error));
+    admin_print("user %s has no leftovers now", a->words[0]);
+    return ST_OK;
 }
 
 static const struct option_row rows[] = {

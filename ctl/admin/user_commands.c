@@ -2,6 +2,7 @@
 /* raftctl user add, grant, list, passwd and remove. */
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/new_password.h"
 #include "ctl/admin/removal.h"
@@ -52,7 +53,7 @@ static void print_notes(struct client *c, bool has_prefix)
 static void print_added(const struct user_spec *spec, bool existed)
 {
     const char *result = existed ? "already exists and keeps its password" : "was added";
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     if (spec->is_admin) {
         admin_print("user %s %s; it has the root role", spec->name, result);
@@ -60,97 +61,84 @@ static void print_added(const struct user_spec *spec, bool existed)
     }
     key_to_path(spec->prefix, &path);
     admin_print("user %s %s; it may %s %s", spec->name, result, spec->is_read_only ? "read" : "read and write", buf_text(&path));
-    buf_fini(&path);
 }
 
 static enum status add_user(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
     struct user_spec spec = {.name = a->words[0], .is_read_only = a->is_read_only, .is_admin = a->is_admin};
-    struct buf prefix = {0}, password = {0};
+    CLEANUP(buf_fini) struct buf prefix = {0};
+    CLEANUP(new_password_wipe) struct buf password = {0};
     bool exists = false;
-    enum status st = check_add(a, ret_error);
 
-    if (st == ST_OK && a->words[1] && a->words[1][0] != '/') /* it may be a password, so the message does not quote it */
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "PATH must start with /; give the password on standard input or with --password-file");
-    if (st == ST_OK && a->words[1])
-        st = path_to_prefix(a->words[1], &prefix, ret_error);
-    if (st == ST_OK)
-        st = user_exists(call->client, spec.name, &exists, ret_error);
-    if (st == ST_OK && !exists && !a->has_no_password)
-        st = new_password_read(a->password_file, &password, ret_error);
+    RETURN_IF_ERROR(check_add(a, ret_error));
+    if (a->words[1] && a->words[1][0] != '/') /* it may be a password, so the message does not quote it */
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "PATH must start with /; give the password on standard input or with --password-file");
+    if (a->words[1])
+        RETURN_IF_ERROR(path_to_prefix(a->words[1], &prefix, ret_error));
+    RETURN_IF_ERROR(user_exists(call->client, spec.name, &exists, ret_error));
+    if (!exists && !a->has_no_password)
+        RETURN_IF_ERROR(new_password_read(a->password_file, &password, ret_error));
     loop_run_once(call->client->loop, 0); /* typing may have taken long, and timeouts start from the loop's time */
     spec.prefix = buf_slice(&prefix);
     spec.password = buf_len(&password) ? buf_text(&password) : NULL;
-    if (st == ST_OK)
-        st = user_ensure(call->client, &spec, ret_error);
-    if (st == ST_OK) {
-        print_added(&spec, exists);
-        print_notes(call->client, !spec.is_admin);
-    }
-    new_password_wipe(&password);
-    buf_fini(&prefix);
-    return st;
+    RETURN_IF_ERROR(user_ensure(call->client, &spec, ret_error));
+    print_added(&spec, exists);
+    print_notes(call->client, !spec.is_admin);
+    return ST_OK;
 }
 
 static enum status grant_user(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
     struct user_spec spec = {.name = a->words[0], .is_read_only = !a->is_read_write, .group = a->is_group ? a->words[0] : NULL};
-    struct buf prefix = {0}, path = {0};
-    enum status st = path_to_prefix(a->words[1], &prefix, ret_error);
+    CLEANUP(buf_fini) struct buf prefix = {0}, path = {0};
 
-    if (st == ST_OK && !*a->words[1]) /* an unset variable must not grant all keys */
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "PATH is empty; give a directory, for example: raftctl user grant deploy /app");
+    RETURN_IF_ERROR(path_to_prefix(a->words[1], &prefix, ret_error));
+    if (!*a->words[1]) /* an unset variable must not grant all keys */
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "PATH is empty; give a directory, for example: raftctl user grant deploy /app");
     spec.prefix = buf_slice(&prefix);
-    if (st == ST_OK)
-        st = user_grant(call->client, &spec, ret_error);
-    if (st == ST_OK) {
-        key_to_path(spec.prefix, &path);
-        admin_print("%s %s may %s %s, and %s other rights", a->is_group ? "the machines of the group" : "user", spec.name,
-                    a->is_read_write ? "read and write" : "read", buf_text(&path), a->is_group ? "keep their" : "keeps its");
-        print_notes(call->client, true);
-    }
-    buf_fini(&prefix);
-    buf_fini(&path);
-    return st;
+    RETURN_IF_ERROR(user_grant(call->client, &spec, ret_error));
+    key_to_path(spec.prefix, &path);
+    admin_print("%s %s may %s %s, and %s other rights", a->is_group ? "the machines of the group" : "user", spec.name,
+                a->is_read_write ? "read and write" : "read", buf_text(&path), a->is_group ? "keep their" : "keeps its");
+    print_notes(call->client, true);
+    return ST_OK;
 }
 
 static enum status change_password(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
-    struct buf password = {0};
-    enum status st = new_password_read(a->password_file, &password, ret_error);
+    CLEANUP(new_password_wipe) struct buf password = {0};
 
+    RETURN_IF_ERROR(new_password_read(a->password_file, &password, ret_error));
     loop_run_once(call->client->loop, 0); /* typing may have taken long, and timeouts start from the loop's time */
-    if (st == ST_OK)
-        st = user_set_password(call->client, a->words[0], buf_text(&password), ret_error);
-    if (st == ST_OK)
-        admin_print("user %s has the new password", a->words[0]);
-    new_password_wipe(&password);
-    return st;
+    RETURN_IF_ERROR(user_set_password(call->client, a->words[0], buf_text(&password), ret_error));
+    admin_print("user %s has the new password", a->words[0]);
+    return ST_OK;
 }
 
 static enum status remove_user(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
-    struct buf user = {0};
-    enum status st = a->is_group ? removal_remove_group(call->client, a->words[0], ret_error)
-                                 : removal_remove_named(call->client, a->words[0], &user, ret_error);
+    CLEANUP(buf_fini) struct buf user = {0};
 
-    if (st == ST_OK && a->is_group)
+    if (a->is_group) {
+        RETURN_IF_ERROR(removal_remove_group(call->client, a->words[0], ret_error));
         admin_print("machine group %s was removed", a->words[0]);
-    else if (st == ST_OK)
+    } else {
+        RETURN_IF_ERROR(removal_remove_named(call->client, a->words[0], &user, ret_error));
         admin_print("user %s was removed", buf_text(&user));
-    buf_fini(&user);
-    return st;
+    }
+    return ST_OK;
 }
 
 /* ---- list ---- */
 
 struct user_lister {
     const char *user; /* whose rights are being added */
-    struct table table;
+    struct table *table;
 };
 
 static void add_row(struct table *t, const char *user, const char *role, const char *access, struct slice keys)
@@ -161,13 +149,17 @@ static void add_row(struct table *t, const char *user, const char *role, const c
     admin_add_text(t, keys);
 }
 
+static const char *access_name(const Authpb__Permission *p)
+{
+    if (p->permtype == AUTHPB__PERMISSION__TYPE__READ)
+        return "read";
+    return p->permtype == AUTHPB__PERMISSION__TYPE__WRITE ? "write" : "readwrite";
+}
+
 /* Shows a prefix as PREFIX*, and any other range as FROM..END. */
 static void add_permission(struct table *t, const char *user, const char *role, const Authpb__Permission *p)
 {
-    const char *access = p->permtype == AUTHPB__PERMISSION__TYPE__READ    ? "read"
-                         : p->permtype == AUTHPB__PERMISSION__TYPE__WRITE ? "write"
-                                                                          : "readwrite";
-    struct buf keys = {0}, prefix_end = {0};
+    CLEANUP(buf_fini) struct buf keys = {0}, prefix_end = {0};
 
     buf_append_slice(&keys, slice_of_field(p->key));
     ns_prefix_end(slice_of_field(p->key), &prefix_end);
@@ -177,9 +169,7 @@ static void add_permission(struct table *t, const char *user, const char *role, 
         buf_append_text(&keys, "..");
         buf_append_slice(&keys, slice_of_field(p->range_end));
     }
-    add_row(t, user, role, access, buf_slice(&keys));
-    buf_fini(&keys);
-    buf_fini(&prefix_end);
+    add_row(t, user, role, access_name(p), buf_slice(&keys));
 }
 
 static void add_right(void *arg, const char *role, const Authpb__Permission *p)
@@ -187,11 +177,11 @@ static void add_right(void *arg, const char *role, const Authpb__Permission *p)
     struct user_lister *l = arg;
 
     if (p)
-        add_permission(&l->table, l->user, role, p);
+        add_permission(l->table, l->user, role, p);
     else if (role && strcmp(role, USER_ADMIN_ROLE) == 0)
-        add_row(&l->table, l->user, role, "admin", slice_of_text("*"));
+        add_row(l->table, l->user, role, "admin", slice_of_text("*"));
     else
-        add_row(&l->table, l->user, role ? role : "", "none", slice_of(NULL, 0));
+        add_row(l->table, l->user, role ? role : "", "none", slice_of(NULL, 0));
 }
 
 static enum status list_users(struct command_call *call, struct error *ret_error)
@@ -200,23 +190,19 @@ static enum status list_users(struct command_call *call, struct error *ret_error
     static const struct table_column columns[] = {
         {"USER", "user", false}, {"ROLE", "role", false}, {"ACCESS", "access", false}, {"KEYS", "keys", false}};
     const Etcdserverpb__AuthUserListResponse *r = NULL;
-    struct user_lister l;
-    struct arena arena;
-    enum status st;
+    CLEANUP(arena_fini) struct arena arena = {0};
+    CLEANUP(table_fini) struct table t = {0};
 
     arena_init(&arena);
-    table_init(&l.table, columns, COUNT_OF(columns), a->is_json);
-    st = rpc_call(call->client, RPC_USER_LIST, slice_of(NULL, 0), &arena, &r, ret_error);
-    for (size_t i = 0; st == ST_OK && i < r->n_users; i++) {
-        l.user = r->users[i];
-        st = user_list_rights(call->client, l.user, add_right, &l, ret_error);
-        st = st == ST_USER_NOT_FOUND ? ST_OK : st; /* it was deleted meanwhile */
+    table_init(&t, columns, COUNT_OF(columns), a->is_json);
+    RETURN_IF_ERROR(rpc_call(call->client, RPC_USER_LIST, slice_of(NULL, 0), &arena, &r, ret_error));
+    for (size_t i = 0; i < r->n_users; i++) {
+        enum status st = user_list_rights(call->client, r->users[i], add_right, &(struct user_lister){r->users[i], &t}, ret_error);
+        if (st != ST_USER_NOT_FOUND) /* it may have been deleted meanwhile */
+            RETURN_IF_ERROR(st);
     }
-    if (st == ST_OK)
-        table_print(&l.table);
-    table_fini(&l.table);
-    arena_fini(&arena);
-    return st;
+    table_print(&t);
+    return ST_OK;
 }
 
 /* ---- command lines ---- */

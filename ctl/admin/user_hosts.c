@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "ctl/admin/users.h"
 #include "ctl/certs/registry.h"
@@ -21,16 +22,16 @@ static bool is_host_of(const struct host *h, struct slice users, const char *mem
     return member && slice_is(h->user, USER_ADMIN_ROLE) && slice_is(slice_cut_at(&name, ':'), member);
 }
 
-void user_hosts_forget(struct client *c, struct slice prefix, struct slice users, const char *member)
+static enum status forget_hosts(struct client *c, struct slice prefix, struct slice users, const char *member, struct error *ret_error)
 {
-    struct buf name = {0};
-    struct error why;
-    struct fleet f;
-    enum status st = fleet_read(&f, c, prefix, FLEET_RANGE, &why);
+    CLEANUP(buf_fini) struct buf name = {0};
+    CLEANUP(fleet_fini) struct fleet f = {0};
 
-    for (const struct host *h = f.hosts; st == ST_OK && h < f.hosts + f.count; h++) {
+    RETURN_IF_ERROR(fleet_read(&f, c, prefix, FLEET_RANGE, ret_error));
+    for (const struct host *h = f.hosts; h < f.hosts + f.count; h++) {
         bool is_forgotten = false;
-        st = is_host_of(h, users, member) ? fleet_forget_listed(c, h, &is_forgotten, &why) : ST_OK;
+        if (is_host_of(h, users, member))
+            RETURN_IF_ERROR(fleet_forget_listed(c, h, &is_forgotten, ret_error));
         if (!is_forgotten)
             continue;
         buf_clear(&name);
@@ -39,10 +40,15 @@ void user_hosts_forget(struct client *c, struct slice prefix, struct slice users
         key_to_shell_path(h->prefix, &name);
         fprintf(stderr, "raftctl: removed %s\n", buf_text(&name));
     }
-    if (st != ST_OK)
+    return ST_OK;
+}
+
+void user_hosts_forget(struct client *c, struct slice prefix, struct slice users, const char *member)
+{
+    struct error why;
+
+    if (forget_hosts(c, prefix, users, member, &why) != ST_OK)
         fprintf(stderr, "raftctl: warning: its hosts may still be listed; remove them with raftctl rollout --forget: %s\n", why.text);
-    fleet_fini(&f);
-    buf_fini(&name);
 }
 
 /* A report's name continues with :FILE for one file, and with ~USER if several machines have the same host name. */
@@ -56,45 +62,42 @@ static bool has_name(const struct host *h, const char *name)
 /* Hosts choose their own names, so a name counts only if every report agrees on its user. */
 static enum status find_reporter(struct client *c, const char *name, struct buf *user, struct error *ret_error)
 {
-    struct fleet f;
-    enum status st = fleet_read(&f, c, slice_of_text("/"), FLEET_RANGE, ret_error);
+    CLEANUP(fleet_fini) struct fleet f = {0};
 
-    for (size_t i = 0; st == ST_OK && i < f.count; i++) {
+    RETURN_IF_ERROR(fleet_read(&f, c, slice_of_text("/"), FLEET_RANGE, ret_error));
+    for (size_t i = 0; i < f.count; i++) {
         const struct host *h = &f.hosts[i];
         if (!h->user.len || !has_name(h, name))
             continue;
         if (!buf_len(user))
             buf_append_slice(user, h->user);
         else if (!slice_equal(buf_slice(user), h->user))
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "the name %s is used by %s and by %.*s; give the user that raftctl rollout shows",
-                           name, buf_text(user), (int)h->user.len, (const char *)h->user.data);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "the name %s is used by %s and by %.*s; give the user that raftctl rollout shows",
+                             name, buf_text(user), (int)h->user.len, (const char *)h->user.data);
     }
-    fleet_fini(&f);
-    return st;
+    return ST_OK;
 }
 
 enum status user_hosts_find_machine(struct client *c, const char *name, struct buf *user, struct error *ret_error)
 {
     const Raftfs__MachineRecord *m = NULL;
     const char *machine = name;
-    struct registry r;
-    enum status st;
+    CLEANUP(registry_fini) struct registry r = {0};
 
     registry_init(&r, c);
-    st = registry_get(&r, REGISTRY_MACHINES, name, &m, ret_error);
+    RETURN_IF_ERROR(registry_get(&r, REGISTRY_MACHINES, name, &m, ret_error));
     if (m)
         buf_printf(user, CERT_USER_BEGIN "%s", name);
-    if (st == ST_OK && (!m || m->role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY))
-        st = find_reporter(c, name, user, ret_error);
-    if (st == ST_OK && !m && slice_has_prefix(buf_slice(user), slice_of_text(CERT_USER_BEGIN))) {
+    if (!m || m->role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
+        RETURN_IF_ERROR(find_reporter(c, name, user, ret_error));
+    if (!m && slice_has_prefix(buf_slice(user), slice_of_text(CERT_USER_BEGIN))) {
         machine = buf_text(user) + strlen(CERT_USER_BEGIN);
-        st = registry_get(&r, REGISTRY_MACHINES, machine, &m, ret_error);
+        RETURN_IF_ERROR(registry_get(&r, REGISTRY_MACHINES, machine, &m, ret_error));
     }
-    if (st == ST_OK && m && m->role != RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s is a member; run raftctl member remove %s", name, machine);
-    else if (st == ST_OK && buf_len(user) && !slice_is(buf_slice(user), name) && (!m || registry_is_shared_name(m)))
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "%s logs in as %s, which other hosts may use too; to withdraw them all, remove that user", name, buf_text(user));
-    registry_fini(&r);
-    return st;
+    if (m && m->role != RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s is a member; run raftctl member remove %s", name, machine);
+    if (buf_len(user) && !slice_is(buf_slice(user), name) && (!m || registry_is_shared_name(m)))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%s logs in as %s, which other hosts may use too; to withdraw them all, remove that user", name, buf_text(user));
+    return ST_OK;
 }

@@ -12,6 +12,8 @@
 #include "proto/certificates.h"
 #include "proto/fields.h"
 
+#include "common/cleanup.h"
+
 struct directory_range {
     struct buf prefix, end;
 };
@@ -23,9 +25,18 @@ struct revocation {
     struct slice users; /* that lose the right; each name is followed by a NUL */
     bool keeps_read, has_changed;
     const char *holder; /* whose rights are being checked */
-    enum status st;     /* the first failure */
+    enum status st;     /* the first failure of a callback */
     struct error *error;
 };
+
+static void revocation_fini(struct revocation *r)
+{
+    buf_fini(&r->files.prefix);
+    buf_fini(&r->files.end);
+    buf_fini(&r->reports.prefix);
+    buf_fini(&r->reports.end);
+    buf_fini(&r->path);
+}
 
 static bool is_endless(const Authpb__Permission *p)
 {
@@ -114,92 +125,85 @@ static void check_invitation(void *arg, const char *machine, const void *record)
     }
 }
 
-static void note_status(struct revocation *r, enum status st)
+/* Takes the status of a listing, and returns the first failure, which may be that of a callback. */
+static enum status first_failure(const struct revocation *r, enum status st)
 {
-    if (r->st == ST_OK && st != ST_USER_NOT_FOUND) /* a machine that is joining has no user yet */
-        r->st = st;
+    if (r->st != ST_OK)
+        return r->st;
+    return st == ST_USER_NOT_FOUND ? ST_OK : st; /* a machine that is joining has no user yet */
+}
+
+static enum status check_invitations(struct revocation *r)
+{
+    CLEANUP(registry_fini) struct registry registry = {0};
+
+    registry_init(&registry, r->client);
+    return first_failure(r, registry_list(&registry, REGISTRY_INVITATIONS, check_invitation, r, r->error));
 }
 
 /* Each name in `roles` and `users` is followed by a NUL. */
 static enum status revoke_and_check(struct revocation *r, const char *name, struct slice roles, struct slice users)
 {
-    struct registry registry;
-
     r->holder = name;
     r->users = users;
-    registry_init(&registry, r->client);
-    note_status(r, registry_list(&registry, REGISTRY_INVITATIONS, check_invitation, r, r->error));
-    registry_fini(&registry);
-    for (struct slice rest = roles; r->st == ST_OK && rest.len;)
-        note_status(r, role_list_rights(r->client, options_next_value(&rest), revoke_right, r, r->error));
-    for (struct slice rest = roles; r->st == ST_OK && rest.len;)
-        note_status(r, role_list_rights(r->client, options_next_value(&rest), check_right, r, r->error));
-    for (struct slice rest = users; r->st == ST_OK && rest.len;) {
+    RETURN_IF_ERROR(check_invitations(r));
+    for (struct slice rest = roles; rest.len;)
+        RETURN_IF_ERROR(first_failure(r, role_list_rights(r->client, options_next_value(&rest), revoke_right, r, r->error)));
+    for (struct slice rest = roles; rest.len;)
+        RETURN_IF_ERROR(first_failure(r, role_list_rights(r->client, options_next_value(&rest), check_right, r, r->error)));
+    for (struct slice rest = users; rest.len;) {
         r->holder = options_next_value(&rest);
-        note_status(r, user_list_rights(r->client, r->holder, check_right, r, r->error));
+        RETURN_IF_ERROR(first_failure(r, user_list_rights(r->client, r->holder, check_right, r, r->error)));
     }
-    if (r->st == ST_OK && !r->keeps_read)
+    if (!r->keeps_read)
         user_hosts_forget(r->client, buf_slice(&r->files.prefix), users, NULL);
-    if (r->st == ST_OK && !r->has_changed) /* PATH may be mistyped */
+    if (!r->has_changed) /* PATH may be mistyped */
         return error_set(r->error, ST_NOT_FOUND, "%s has no such right on %s; see raftctl user list", name, buf_text(&r->path));
-    return r->st;
+    return ST_OK;
 }
 
 static enum status revoke_from_group(struct revocation *r, const char *name)
 {
-    struct machine_group g;
-    enum status st = machine_group_read(&g, r->client, name, r->error);
+    CLEANUP(machine_group_fini) struct machine_group g = {0};
 
-    if (st == ST_OK)
-        st = g.exists ? revoke_and_check(r, name, buf_slice(&g.roles), buf_slice(&g.users))
-                      : error_set(r->error, ST_USER_NOT_FOUND, GROUP_MISSING_FORMAT, name);
-    machine_group_fini(&g);
-    return st;
+    RETURN_IF_ERROR(machine_group_read(&g, r->client, name, r->error));
+    if (!g.exists)
+        return error_set(r->error, ST_USER_NOT_FOUND, GROUP_MISSING_FORMAT, name);
+    return revoke_and_check(r, name, buf_slice(&g.roles), buf_slice(&g.users));
 }
 
 static enum status revoke_from_user(struct revocation *r, const char *name)
 {
-    struct buf role = {0};
+    CLEANUP(buf_fini) struct buf role = {0};
     bool exists = false;
-    enum status st = user_exists(r->client, name, &exists, r->error);
 
+    RETURN_IF_ERROR(user_exists(r->client, name, &exists, r->error));
+    if (!exists)
+        return error_set(r->error, ST_USER_NOT_FOUND, USER_MISSING_FORMAT, name);
     buf_printf(&role, USER_OWN_ROLE_PREFIX "%s%c", name, 0);
-    if (st == ST_OK)
-        st = exists ? revoke_and_check(r, name, buf_slice(&role), slice_of(name, strlen(name) + 1))
-                    : error_set(r->error, ST_USER_NOT_FOUND, USER_MISSING_FORMAT, name);
-    buf_fini(&role);
-    return st;
+    return revoke_and_check(r, name, buf_slice(&role), slice_of(name, strlen(name) + 1));
 }
 
 static enum status run_revoke(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
-    struct revocation r = {.client = call->client, .keeps_read = a->is_read_only, .error = ret_error};
-    enum status st = path_to_prefix(a->words[1], &r.files.prefix, ret_error);
+    CLEANUP(revocation_fini) struct revocation r = {.client = call->client, .keeps_read = a->is_read_only, .error = ret_error};
     bool is_enforced = false;
 
-    if (st == ST_OK) {
-        buf_append_text(&r.reports.prefix, ROLLOUT_KEY_BEGIN);
-        buf_append_slice(&r.reports.prefix, buf_slice(&r.files.prefix));
-        ns_prefix_end(buf_slice(&r.files.prefix), &r.files.end);
-        ns_prefix_end(buf_slice(&r.reports.prefix), &r.reports.end);
-        key_to_path(buf_slice(&r.files.prefix), &r.path);
-        st = (a->is_group ? revoke_from_group : revoke_from_user)(&r, a->words[0]);
-    }
-    if (st == ST_OK)
-        st = users_are_enforced(r.client, &is_enforced, ret_error);
-    if (st == ST_OK && !is_enforced)
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "the right is revoked, but every client has full access until you run etcdctl auth enable");
-    if (st == ST_OK)
-        admin_print("%s %s may no longer %s %s", a->is_group ? "the machines of the group" : "user", a->words[0],
-                    r.keeps_read ? "write" : "read or write", buf_text(&r.path));
-    buf_fini(&r.files.prefix);
-    buf_fini(&r.files.end);
-    buf_fini(&r.reports.prefix);
-    buf_fini(&r.reports.end);
-    buf_fini(&r.path);
-    return st;
+    RETURN_IF_ERROR(path_to_prefix(a->words[1], &r.files.prefix, ret_error));
+    buf_append_text(&r.reports.prefix, ROLLOUT_KEY_BEGIN);
+    buf_append_slice(&r.reports.prefix, buf_slice(&r.files.prefix));
+    ns_prefix_end(buf_slice(&r.files.prefix), &r.files.end);
+    ns_prefix_end(buf_slice(&r.reports.prefix), &r.reports.end);
+    key_to_path(buf_slice(&r.files.prefix), &r.path);
+    RETURN_IF_ERROR((a->is_group ? revoke_from_group : revoke_from_user)(&r, a->words[0]));
+    RETURN_IF_ERROR(users_are_enforced(r.client, &is_enforced, ret_error));
+    if (!is_enforced)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "the right is revoked, but every client has full access until you run etcdctl auth enable");
+    admin_print("%s %s may no longer %s %s", a->is_group ? "the machines of the group" : "user", a->words[0],
+                r.keeps_read ? "write" : "read or write", buf_text(&r.path));
+    return ST_OK;
 }
 
 static const struct option_row rows[] = {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/admin/users.h"
 
+#include "common/cleanup.h"
 #include "common/options.h"
 #include "ctl/client/rpc.h"
 #include "ctl/rollout/hosts/report.h"
@@ -13,20 +14,19 @@
 static enum status send_names(struct client *c, enum rpc_method method, const char *first, const char *second, enum status tolerated,
                               struct error *ret_error)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     enum status st;
 
     wire_text(&request, 1, first);
     wire_text(&request, 2, second);
     st = rpc_send(c, method, buf_slice(&request), ret_error);
     explicit_bzero(request.data, request.cap); /* `second` may be a password */
-    buf_fini(&request);
     return st == tolerated ? ST_OK : st;
 }
 
 static enum status add_without_password(struct client *c, const char *name, struct error *ret_error)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     size_t options;
     enum status st;
 
@@ -35,17 +35,13 @@ static enum status add_without_password(struct client *c, const char *name, stru
     wire_bool(&request, 1, true); /* no_password */
     wire_close(&request, options);
     st = rpc_send(c, RPC_USER_ADD, buf_slice(&request), ret_error);
-    buf_fini(&request);
     return st == ST_USER_EXISTS ? ST_OK : st;
 }
 
 /* A user that was deleted with etcdctl leaves its role behind, and a new user of that name must not inherit those rights. */
 static enum status add_user(struct client *c, const struct user_spec *spec, const char *role, struct error *ret_error)
 {
-    enum status st = role_delete(c, role, ret_error);
-
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(role_delete(c, role, ret_error));
     if (!spec->password)
         return add_without_password(c, spec->name, ret_error);
     return send_names(c, RPC_USER_ADD, spec->name, spec->password, ST_USER_EXISTS, ret_error);
@@ -54,9 +50,8 @@ static enum status add_user(struct client *c, const struct user_spec *spec, cons
 enum status role_grant_range(struct client *c, const char *role, struct slice key, struct slice end, bool is_read_only,
                              struct error *ret_error)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     size_t permission;
-    enum status st;
 
     wire_text(&request, 1, role);
     permission = wire_open(&request, 2);
@@ -64,22 +59,17 @@ enum status role_grant_range(struct client *c, const char *role, struct slice ke
     wire_bytes(&request, 2, key);
     wire_bytes(&request, 3, end);
     wire_close(&request, permission);
-    st = rpc_send(c, RPC_ROLE_GRANT_PERMISSION, buf_slice(&request), ret_error);
-    buf_fini(&request);
-    return st;
+    return rpc_send(c, RPC_ROLE_GRANT_PERMISSION, buf_slice(&request), ret_error);
 }
 
 enum status role_revoke_range(struct client *c, const char *role, struct slice key, struct slice end, struct error *ret_error)
 {
-    struct buf request = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
 
     wire_text(&request, 1, role);
     wire_bytes(&request, 2, key);
     wire_bytes(&request, 3, end);
-    st = rpc_send(c, RPC_ROLE_REVOKE_PERMISSION, buf_slice(&request), ret_error);
-    buf_fini(&request);
-    return st;
+    return rpc_send(c, RPC_ROLE_REVOKE_PERMISSION, buf_slice(&request), ret_error);
 }
 
 enum status role_delete(struct client *c, const char *role, struct error *ret_error)
@@ -89,44 +79,36 @@ enum status role_delete(struct client *c, const char *role, struct error *ret_er
 
 static enum status grant_prefix(struct client *c, const char *role, struct slice prefix, bool is_read_only, struct error *ret_error)
 {
-    struct buf end = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf end = {0};
 
     ns_prefix_end(prefix, &end);
-    st = role_grant_range(c, role, prefix, buf_slice(&end), is_read_only, ret_error);
-    buf_fini(&end);
-    return st;
+    return role_grant_range(c, role, prefix, buf_slice(&end), is_read_only, ret_error);
 }
 
 static enum status grant_role(struct client *c, const char *name, const char *role, struct error *ret_error)
 {
-    enum status st = send_names(c, RPC_ROLE_ADD, role, "", ST_ROLE_EXISTS, ret_error);
-
-    return st == ST_OK ? send_names(c, RPC_USER_GRANT_ROLE, name, role, ST_OK, ret_error) : st;
+    RETURN_IF_ERROR(send_names(c, RPC_ROLE_ADD, role, "", ST_ROLE_EXISTS, ret_error));
+    return send_names(c, RPC_USER_GRANT_ROLE, name, role, ST_OK, ret_error);
 }
 
 static enum status grant_directory(struct client *c, const char *role, struct slice prefix, bool is_read_only, struct error *ret_error)
 {
-    struct buf reports = {0};
-    enum status st = grant_prefix(c, role, prefix, is_read_only, ret_error);
+    CLEANUP(buf_fini) struct buf reports = {0};
 
+    RETURN_IF_ERROR(grant_prefix(c, role, prefix, is_read_only, ret_error));
     buf_append_text(&reports, ROLLOUT_KEY_BEGIN); /* raftctl sync reports there, even for a prefix that it only reads */
     buf_append_slice(&reports, prefix);
-    if (st == ST_OK)
-        st = grant_prefix(c, role, buf_slice(&reports), false, ret_error);
-    buf_fini(&reports);
-    return st;
+    return grant_prefix(c, role, buf_slice(&reports), false, ret_error);
 }
 
 static enum status grant_rights(struct client *c, const struct user_spec *spec, const char *role, struct error *ret_error)
 {
-    enum status st = grant_role(c, spec->name, role, ret_error);
-
+    RETURN_IF_ERROR(grant_role(c, spec->name, role, ret_error));
     if (!spec->has_commas)
-        return st == ST_OK ? grant_directory(c, role, spec->prefix, spec->is_read_only, ret_error) : st;
-    for (struct slice rest = spec->prefix; st == ST_OK && rest.len;)
-        st = grant_directory(c, role, slice_cut_at(&rest, ','), spec->is_read_only, ret_error);
-    return st;
+        return grant_directory(c, role, spec->prefix, spec->is_read_only, ret_error);
+    for (struct slice rest = spec->prefix; rest.len;)
+        RETURN_IF_ERROR(grant_directory(c, role, slice_cut_at(&rest, ','), spec->is_read_only, ret_error));
+    return ST_OK;
 }
 
 void role_name_for_group(const struct user_spec *spec, struct buf *role)
@@ -139,66 +121,62 @@ void role_name_for_group(const struct user_spec *spec, struct buf *role)
 static enum status call_with_name(struct client *c, enum rpc_method method, const char *name, struct arena *arena, void *ret_response,
                                   struct error *ret_error)
 {
-    struct buf request = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
 
     wire_text(&request, 1, name);
-    st = rpc_call(c, method, buf_slice(&request), arena, ret_response, ret_error);
-    buf_fini(&request);
-    return st;
+    return rpc_call(c, method, buf_slice(&request), arena, ret_response, ret_error);
 }
 
 enum status role_list_rights(struct client *c, const char *role, user_right_fn fn, void *arg, struct error *ret_error)
 {
     const Etcdserverpb__AuthRoleGetResponse *r = NULL;
-    struct arena arena;
-    enum status st = ST_OK;
+    CLEANUP(arena_fini) struct arena arena = {0};
+    enum status st;
 
-    arena_init(&arena);
-    if (strcmp(role, USER_ADMIN_ROLE) != 0)
-        st = call_with_name(c, RPC_ROLE_GET, role, &arena, &r, ret_error);
-    for (size_t i = 0; r && i < r->n_perm; i++)
-        fn(arg, role, r->perm[i]);
-    if (st == ST_OK && !(r && r->n_perm))
+    if (strcmp(role, USER_ADMIN_ROLE) == 0) {
         fn(arg, role, NULL);
-    arena_fini(&arena);
-    return st == ST_ROLE_NOT_FOUND ? ST_OK : st; /* it was deleted meanwhile */
+        return ST_OK;
+    }
+    arena_init(&arena);
+    st = call_with_name(c, RPC_ROLE_GET, role, &arena, &r, ret_error);
+    if (st == ST_ROLE_NOT_FOUND) /* it was deleted meanwhile */
+        return ST_OK;
+    RETURN_IF_ERROR(st);
+    for (size_t i = 0; i < r->n_perm; i++)
+        fn(arg, role, r->perm[i]);
+    if (!r->n_perm)
+        fn(arg, role, NULL);
+    return ST_OK;
 }
 
 enum status user_list_rights(struct client *c, const char *name, user_right_fn fn, void *arg, struct error *ret_error)
 {
     const Etcdserverpb__AuthUserGetResponse *r = NULL;
-    struct arena arena;
-    enum status st;
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
-    st = call_with_name(c, RPC_USER_GET, name, &arena, &r, ret_error);
-    for (size_t i = 0; st == ST_OK && i < r->n_roles; i++)
-        st = role_list_rights(c, r->roles[i], fn, arg, ret_error);
-    if (st == ST_OK && !r->n_roles)
+    RETURN_IF_ERROR(call_with_name(c, RPC_USER_GET, name, &arena, &r, ret_error));
+    for (size_t i = 0; i < r->n_roles; i++)
+        RETURN_IF_ERROR(role_list_rights(c, r->roles[i], fn, arg, ret_error));
+    if (!r->n_roles)
         fn(arg, NULL, NULL);
-    arena_fini(&arena);
-    return st;
+    return ST_OK;
 }
 
 enum status user_is_in_group(struct client *c, const struct user_spec *spec, bool *ret_is, struct error *ret_error)
 {
     const Etcdserverpb__AuthUserGetResponse *r = NULL;
-    struct buf role = {0};
-    struct arena arena;
+    CLEANUP(buf_fini) struct buf role = {0};
+    CLEANUP(arena_fini) struct arena arena = {0};
     bool is_found = false;
-    enum status st;
 
     arena_init(&arena);
     role_name_for_group(spec, &role);
-    st = call_with_name(c, RPC_USER_GET, spec->name, &arena, &r, ret_error);
-    for (size_t i = 0; st == ST_OK && i < r->n_roles; i++)
+    RETURN_IF_ERROR(call_with_name(c, RPC_USER_GET, spec->name, &arena, &r, ret_error));
+    for (size_t i = 0; i < r->n_roles; i++)
         is_found |= slice_is(buf_slice(&role), r->roles[i]);
-    if (st == ST_OK)
-        *ret_is = is_found;
-    arena_fini(&arena);
-    buf_fini(&role);
-    return st;
+    *ret_is = is_found;
+    return ST_OK;
 }
 
 struct write_search {
@@ -218,52 +196,47 @@ static void find_write(void *arg, const char *role, const Authpb__Permission *p)
 static enum status extend_role(struct client *c, const char *role, struct slice prefix, bool is_read_only, struct error *ret_error)
 {
     struct write_search write = {.prefix = prefix};
-    enum status st = role_list_rights(c, role, find_write, &write, ret_error);
 
-    return st == ST_OK ? grant_directory(c, role, prefix, is_read_only && !write.is_found, ret_error) : st;
+    RETURN_IF_ERROR(role_list_rights(c, role, find_write, &write, ret_error));
+    return grant_directory(c, role, prefix, is_read_only && !write.is_found, ret_error);
 }
 
 enum status user_ensure_group(struct client *c, const struct user_spec *spec, struct error *ret_error)
 {
-    struct buf role = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf role = {0};
 
     role_name_for_group(spec, &role);
-    st = send_names(c, RPC_ROLE_ADD, buf_text(&role), "", ST_ROLE_EXISTS, ret_error);
-    for (struct slice rest = spec->prefix; st == ST_OK && rest.len;)
-        st = extend_role(c, buf_text(&role), slice_cut_at(&rest, ','), spec->is_read_only, ret_error);
-    buf_fini(&role);
-    return st;
+    RETURN_IF_ERROR(send_names(c, RPC_ROLE_ADD, buf_text(&role), "", ST_ROLE_EXISTS, ret_error));
+    for (struct slice rest = spec->prefix; rest.len;)
+        RETURN_IF_ERROR(extend_role(c, buf_text(&role), slice_cut_at(&rest, ','), spec->is_read_only, ret_error));
+    return ST_OK;
 }
 
 enum status role_list_for_group(struct client *c, const char *group, struct buf *roles, struct error *ret_error)
 {
     const Etcdserverpb__AuthRoleListResponse *r = NULL;
-    struct arena arena;
-    enum status st;
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
-    st = call_with_name(c, RPC_ROLE_LIST, "", &arena, &r, ret_error);
-    for (size_t i = 0; st == ST_OK && i < r->n_roles; i++) {
+    RETURN_IF_ERROR(call_with_name(c, RPC_ROLE_LIST, "", &arena, &r, ret_error));
+    for (size_t i = 0; i < r->n_roles; i++) {
         struct slice rest = slice_of_text(r->roles[i]);
         if (slice_strip_prefix(&rest, slice_of_text(GROUP_ROLE_PREFIX)) && slice_is(slice_cut_at(&rest, ':'), group) && rest.len)
             buf_append(roles, r->roles[i], strlen(r->roles[i]) + 1);
     }
-    arena_fini(&arena);
-    return st;
+    return ST_OK;
 }
 
 static enum status extend_group(struct client *c, const struct user_spec *spec, struct error *ret_error)
 {
-    struct buf roles = {0};
-    enum status st = role_list_for_group(c, spec->group, &roles, ret_error);
+    CLEANUP(buf_fini) struct buf roles = {0};
 
-    if (st == ST_OK && !buf_len(&roles))
-        st = error_set(ret_error, ST_USER_NOT_FOUND, GROUP_MISSING_FORMAT, spec->group);
-    for (struct slice rest = buf_slice(&roles); st == ST_OK && rest.len;)
-        st = extend_role(c, options_next_value(&rest), spec->prefix, spec->is_read_only, ret_error);
-    buf_fini(&roles);
-    return st;
+    RETURN_IF_ERROR(role_list_for_group(c, spec->group, &roles, ret_error));
+    if (!buf_len(&roles))
+        return error_set(ret_error, ST_USER_NOT_FOUND, GROUP_MISSING_FORMAT, spec->group);
+    for (struct slice rest = buf_slice(&roles); rest.len;)
+        RETURN_IF_ERROR(extend_role(c, options_next_value(&rest), spec->prefix, spec->is_read_only, ret_error));
+    return ST_OK;
 }
 
 static enum status explain_missing(enum status st, const char *name, struct error *ret_error)
@@ -271,21 +244,21 @@ static enum status explain_missing(enum status st, const char *name, struct erro
     return st == ST_USER_NOT_FOUND ? error_set(ret_error, st, USER_MISSING_FORMAT, name) : st;
 }
 
+static enum status extend_user(struct client *c, const struct user_spec *spec, struct error *ret_error)
+{
+    CLEANUP(buf_fini) struct buf role = {0};
+
+    buf_printf(&role, USER_OWN_ROLE_PREFIX "%s", spec->name);
+    RETURN_IF_ERROR(send_names(c, RPC_USER_GET, spec->name, "", ST_OK, ret_error));
+    RETURN_IF_ERROR(grant_role(c, spec->name, buf_text(&role), ret_error));
+    return extend_role(c, buf_text(&role), spec->prefix, spec->is_read_only, ret_error);
+}
+
 enum status user_grant(struct client *c, const struct user_spec *spec, struct error *ret_error)
 {
-    struct buf role = {0};
-    enum status st;
-
     if (spec->group)
         return extend_group(c, spec, ret_error);
-    buf_printf(&role, USER_OWN_ROLE_PREFIX "%s", spec->name);
-    st = send_names(c, RPC_USER_GET, spec->name, "", ST_OK, ret_error);
-    if (st == ST_OK)
-        st = grant_role(c, spec->name, buf_text(&role), ret_error);
-    if (st == ST_OK)
-        st = extend_role(c, buf_text(&role), spec->prefix, spec->is_read_only, ret_error);
-    buf_fini(&role);
-    return explain_missing(st, spec->name, ret_error);
+    return explain_missing(extend_user(c, spec, ret_error), spec->name, ret_error);
 }
 
 enum status user_exists(struct client *c, const char *name, bool *ret_exists, struct error *ret_error)
@@ -300,23 +273,22 @@ enum status user_exists(struct client *c, const char *name, bool *ret_exists, st
 
 enum status user_ensure(struct client *c, const struct user_spec *spec, struct error *ret_error)
 {
-    struct buf role = {0};
+    CLEANUP(buf_fini) struct buf role = {0};
     bool exists = false;
-    enum status st = user_exists(c, spec->name, &exists, ret_error);
 
+    RETURN_IF_ERROR(user_exists(c, spec->name, &exists, ret_error));
     buf_printf(&role, USER_OWN_ROLE_PREFIX "%s", spec->name);
-    if (st == ST_OK && !exists)
-        st = add_user(c, spec, buf_text(&role), ret_error);
-    if (st == ST_OK && spec->is_admin)
-        st = grant_role(c, spec->name, USER_ADMIN_ROLE, ret_error);
-    if (st == ST_OK && spec->group) {
+    if (!exists)
+        RETURN_IF_ERROR(add_user(c, spec, buf_text(&role), ret_error));
+    if (spec->is_admin)
+        RETURN_IF_ERROR(grant_role(c, spec->name, USER_ADMIN_ROLE, ret_error));
+    if (spec->group) {
         role_name_for_group(spec, &role);
-        st = send_names(c, RPC_USER_GRANT_ROLE, spec->name, buf_text(&role), ST_OK, ret_error);
-    } else if (st == ST_OK && spec->prefix.len) {
-        st = grant_rights(c, spec, buf_text(&role), ret_error);
+        RETURN_IF_ERROR(send_names(c, RPC_USER_GRANT_ROLE, spec->name, buf_text(&role), ST_OK, ret_error));
+    } else if (spec->prefix.len) {
+        RETURN_IF_ERROR(grant_rights(c, spec, buf_text(&role), ret_error));
     }
-    buf_fini(&role);
-    return st;
+    return ST_OK;
 }
 
 enum status user_set_password(struct client *c, const char *name, const char *password, struct error *ret_error)
@@ -335,7 +307,7 @@ enum status user_set_password(struct client *c, const char *name, const char *pa
 
 enum status user_remove(struct client *c, const char *name, struct error *ret_error)
 {
-    struct buf role = {0};
+    CLEANUP(buf_fini) struct buf role = {0};
     enum status st;
 
     if (slice_is(c->user, name))
@@ -346,22 +318,18 @@ enum status user_remove(struct client *c, const char *name, struct error *ret_er
         st = role_delete(c, buf_text(&role), ret_error);
     else if (st == ST_BAD_AUTH_MANAGEMENT)
         error_set(ret_error, st, "user \"%s\" cannot be removed while authentication is enabled", name);
-    buf_fini(&role);
     return explain_missing(st, name, ret_error);
 }
 
 enum status users_are_enforced(struct client *c, bool *ret_enforced, struct error *ret_error)
 {
     const Etcdserverpb__AuthStatusResponse *r = NULL;
-    struct arena arena;
-    enum status st;
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
-    st = rpc_call(c, RPC_AUTH_STATUS, slice_of(NULL, 0), &arena, &r, ret_error);
-    if (st == ST_OK)
-        *ret_enforced = r->enabled;
-    arena_fini(&arena);
-    return st;
+    RETURN_IF_ERROR(rpc_call(c, RPC_AUTH_STATUS, slice_of(NULL, 0), &arena, &r, ret_error));
+    *ret_enforced = r->enabled;
+    return ST_OK;
 }
 
 enum status users_enforce(struct client *c, struct error *ret_error)
