@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/admin/machine_group.h"
 
+#include "common/cleanup.h"
 #include "common/options.h"
 #include "ctl/admin/users.h"
 #include "ctl/certs/identity.h"
@@ -39,19 +40,15 @@ static void add_joined(void *arg, const char *name, const void *record)
 /* A join turns the machine's invitation into its record, so this order of reads misses no machine. */
 enum status machine_group_read(struct machine_group *g, struct client *c, const char *name, struct error *ret_error)
 {
-    enum status st;
-
     *g = (struct machine_group){.name = name};
     registry_init(&g->registry, c);
-    st = registry_get(&g->registry, REGISTRY_GROUPS, name, &g->record, ret_error);
-    if (st == ST_OK)
-        st = role_list_for_group(c, name, &g->roles, ret_error);
+    RETURN_IF_ERROR(registry_get(&g->registry, REGISTRY_GROUPS, name, &g->record, ret_error));
+    RETURN_IF_ERROR(role_list_for_group(c, name, &g->roles, ret_error));
     g->exists = g->record || buf_len(&g->roles);
-    if (st == ST_OK && g->exists)
-        st = registry_list(&g->registry, REGISTRY_INVITATIONS, add_joining, g, ret_error);
-    if (st == ST_OK && g->exists)
-        st = registry_list(&g->registry, REGISTRY_MACHINES, add_joined, g, ret_error);
-    return st;
+    if (!g->exists)
+        return ST_OK;
+    RETURN_IF_ERROR(registry_list(&g->registry, REGISTRY_INVITATIONS, add_joining, g, ret_error));
+    return registry_list(&g->registry, REGISTRY_MACHINES, add_joined, g, ret_error);
 }
 
 void machine_group_fini(struct machine_group *g)
@@ -64,9 +61,7 @@ void machine_group_fini(struct machine_group *g)
 
 enum status machine_group_delete_roles(const struct machine_group *g, struct error *ret_error)
 {
-    enum status st = ST_OK;
-
-    for (struct slice rest = buf_slice(&g->roles); st == ST_OK && rest.len;)
-        st = role_delete(g->registry.client, options_next_value(&rest), ret_error);
-    return st;
+    for (struct slice rest = buf_slice(&g->roles); rest.len;)
+        RETURN_IF_ERROR(role_delete(g->registry.client, options_next_value(&rest), ret_error));
+    return ST_OK;
 }

@@ -2,6 +2,7 @@
 /* raftctl member list, remove and transfer. */
 #include <inttypes.h>
 
+#include "common/cleanup.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/members.h"
 #include "ctl/admin/removal.h"
@@ -16,12 +17,11 @@ static const char *role_of(const struct member_set *m, const Etcdserverpb__Membe
 
 static void add_urls(struct table *t, char *const *urls, size_t count)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     for (size_t i = 0; i < count; i++)
         buf_printf(&text, "%s%s", i ? "," : "", urls[i]);
     admin_add_text(t, buf_slice(&text));
-    buf_fini(&text);
 }
 
 static enum status list_members(struct command_call *call, struct error *ret_error)
@@ -32,10 +32,10 @@ static enum status list_members(struct command_call *call, struct error *ret_err
                                                   {"ROLE", "role", false},
                                                   {"PEER URLS", "peer_urls", false},
                                                   {"CLIENT URLS", "client_urls", false}};
-    struct member_set m;
-    struct table t;
-    enum status st = member_set_read(&m, call->client, false, ret_error);
+    CLEANUP(member_set_fini) struct member_set m = {0};
+    CLEANUP(table_fini) struct table t = {0};
 
+    RETURN_IF_ERROR(member_set_read(&m, call->client, false, ret_error));
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
     for (size_t i = 0; i < m.count; i++) {
         const Etcdserverpb__Member *member = m.list[i];
@@ -45,11 +45,8 @@ static enum status list_members(struct command_call *call, struct error *ret_err
         add_urls(&t, member->peerurls, member->n_peerurls);
         add_urls(&t, member->clienturls, member->n_clienturls);
     }
-    if (st == ST_OK)
-        table_print(&t);
-    table_fini(&t);
-    member_set_fini(&m);
-    return st;
+    table_print(&t);
+    return ST_OK;
 }
 
 static enum status remove_member(struct command_call *call, struct error *ret_error)
@@ -63,17 +60,13 @@ static enum status transfer_leadership(struct command_call *call, struct error *
 {
     const struct admin_args *a = call->conf;
     const Etcdserverpb__Member *member = NULL;
-    struct member_set m;
-    enum status st = member_set_read(&m, call->client, true, ret_error);
+    CLEANUP(member_set_fini) struct member_set m = {0};
 
-    if (st == ST_OK)
-        st = member_set_find(&m, a->words[0], &member, ret_error);
-    if (st == ST_OK)
-        st = member_transfer(&m, call->client, member, ret_error);
-    if (st == ST_OK)
-        admin_print("member %s (%" PRIx64 ") is the leader", *member->name ? member->name : "without a name", member->id);
-    member_set_fini(&m);
-    return st;
+    RETURN_IF_ERROR(member_set_read(&m, call->client, true, ret_error));
+    RETURN_IF_ERROR(member_set_find(&m, a->words[0], &member, ret_error));
+    RETURN_IF_ERROR(member_transfer(&m, call->client, member, ret_error));
+    admin_print("member %s (%" PRIx64 ") is the leader", *member->name ? member->name : "without a name", member->id);
+    return ST_OK;
 }
 
 const struct command member_list_command = {

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "ctl/client/retry.h"
 #include "ctl/client/rpc.h"
@@ -25,18 +26,13 @@ enum status member_set_read(struct member_set *m, struct client *c, bool is_line
 {
     const Etcdserverpb__MemberListResponse *members = NULL;
     const Etcdserverpb__StatusResponse *status = NULL;
-    struct buf request = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
 
     *m = (struct member_set){0};
     arena_init(&m->arena);
     wire_bool(&request, 1, is_linearizable);
-    st = rpc_call(c, RPC_MEMBERS, buf_slice(&request), &m->arena, &members, ret_error);
-    buf_fini(&request);
-    if (st == ST_OK)
-        st = rpc_call(c, RPC_STATUS, slice_of(NULL, 0), &m->arena, &status, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(rpc_call(c, RPC_MEMBERS, buf_slice(&request), &m->arena, &members, ret_error));
+    RETURN_IF_ERROR(rpc_call(c, RPC_STATUS, slice_of(NULL, 0), &m->arena, &status, ret_error));
     m->list = members->members;
     m->count = members->n_members;
     m->leader_id = status->leader;
@@ -80,13 +76,10 @@ enum status member_set_find(const struct member_set *m, const char *name_or_id, 
 
 static enum status send_id(struct client *c, enum rpc_method method, uint64_t id, struct error *ret_error)
 {
-    struct buf request = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
 
     wire_uint(&request, 1, id);
-    st = rpc_send(c, method, buf_slice(&request), ret_error);
-    buf_fini(&request);
-    return st;
+    return rpc_send(c, method, buf_slice(&request), ret_error);
 }
 
 enum status member_remove(const struct member_set *m, struct client *c, const Etcdserverpb__Member *member, struct error *ret_error)
@@ -98,8 +91,12 @@ enum status member_remove(const struct member_set *m, struct client *c, const Et
         other_voters += m->list[i] != member && !m->list[i]->islearner;
     if (!other_voters)
         return error_set(ret_error, ST_BAD_ARGUMENT, "member %" PRIx64 " is the only voter and cannot be removed", member->id);
-    for (unsigned retries = 0; (st = send_id(c, RPC_MEMBER_REMOVE, member->id, ret_error)) == ST_UNHEALTHY && retries < SETTLE_S; retries++)
+    for (unsigned retries = 0;; retries++) {
+        st = send_id(c, RPC_MEMBER_REMOVE, member->id, ret_error);
+        if (st != ST_UNHEALTHY || retries == SETTLE_S)
+            break;
         retry_pause(c->loop, NS_PER_S);
+    }
     if (st == ST_UNHEALTHY || st == ST_NOT_ENOUGH_STARTED)
         return error_set(ret_error, st,
                          "%s: without member %" PRIx64 " too few voters would be running; start or remove the failed members first",
@@ -147,17 +144,17 @@ void voter_client_close(struct voter_client *v)
 
 static enum status transfer_at_leader(const struct member_set *m, const struct client *c, uint64_t to, struct error *ret_error)
 {
-    struct voter_client leader = {0};
+    CLEANUP(voter_client_close) struct voter_client leader = {0};
     struct error inner;
     enum status st = voter_client_open(&leader, m, c, m->leader_id, &inner);
 
     if (st == ST_OK)
         st = send_id(&leader.client, RPC_MOVE_LEADER, to, &inner);
-    if (st != ST_OK && (!leader.client.channel || !grpc_channel_is_connected(leader.client.channel)))
-        error_set(ret_error, st, "cannot reach the leader; give its client URL in --endpoints: %s", inner.text);
-    else if (st != ST_OK)
-        *ret_error = inner;
-    voter_client_close(&leader);
+    if (st == ST_OK)
+        return ST_OK;
+    if (!leader.client.channel || !grpc_channel_is_connected(leader.client.channel))
+        return error_set(ret_error, st, "cannot reach the leader; give its client URL in --endpoints: %s", inner.text);
+    *ret_error = inner;
     return st;
 }
 

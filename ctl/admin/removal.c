@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/admin/machine_group.h"
 #include "ctl/admin/runner.h"
 #include "ctl/admin/user_hosts.h"
@@ -25,15 +26,12 @@ static bool is_member_role(Raftfs__MachineRecord__Role role)
 enum status removal_get_role(struct client *c, const char *machine, Raftfs__MachineRecord__Role *ret_role, struct error *ret_error)
 {
     const Raftfs__MachineRecord *record = NULL;
-    struct registry r;
-    enum status st;
+    CLEANUP(registry_fini) struct registry r = {0};
 
     registry_init(&r, c);
-    st = registry_get(&r, REGISTRY_MACHINES, machine, &record, ret_error);
-    if (st == ST_OK)
-        *ret_role = record ? record->role : RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
-    registry_fini(&r);
-    return st;
+    RETURN_IF_ERROR(registry_get(&r, REGISTRY_MACHINES, machine, &record, ret_error));
+    *ret_role = record ? record->role : RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
+    return ST_OK;
 }
 
 /* ---- withdrawing access ---- */
@@ -41,46 +39,44 @@ enum status removal_get_role(struct client *c, const char *machine, Raftfs__Mach
 /* An invitation that was granted stays, because it works only with the keys in the machine's record. */
 static enum status revoke_invitation(struct client *c, const char *machine, bool *ret_revoked, struct error *ret_error)
 {
-    struct registry r;
-    enum status st;
-    bool is_open;
+    CLEANUP(registry_fini) struct registry r = {0};
 
     registry_init(&r, c);
     for (unsigned conflicts = 0;; conflicts++) {
         const Raftfs__InvitationRecord *invitation = NULL;
-        st = registry_get(&r, REGISTRY_INVITATIONS, machine, &invitation, ret_error);
-        is_open = invitation && !invitation->is_granted;
-        if (!is_open)
-            break;
+        enum status st;
+        RETURN_IF_ERROR(registry_get(&r, REGISTRY_INVITATIONS, machine, &invitation, ret_error));
+        if (!invitation || invitation->is_granted) {
+            *ret_revoked = false;
+            return ST_OK;
+        }
         registry_delete(&r, REGISTRY_INVITATIONS, machine);
         st = registry_commit(&r, ret_error);
-        if (!r.has_conflict || conflicts == CONFLICTS_MAX)
+        if (st == ST_OK)
             break;
+        if (!r.has_conflict || conflicts == CONFLICTS_MAX)
+            return st;
     }
-    registry_fini(&r);
-    if (st != ST_OK)
-        return st;
-    if (is_open)
-        fprintf(stderr, "raftctl: revoked the invitation for %s\n", machine);
-    *ret_revoked = is_open;
+    fprintf(stderr, "raftctl: revoked the invitation for %s\n", machine);
+    *ret_revoked = true;
     return ST_OK;
 }
 
 /* Takes the keys that another voter uses out of the record. A restore by release 0.4.0 kept the keys from the saved files. */
 static enum status spare_shared_keys(struct client *c, const char *machine, Raftfs__MachineRecord *record, struct error *ret_error)
 {
-    struct registry others;
-    struct member_set m;
-    enum status st = member_set_read(&m, c, true, ret_error);
+    CLEANUP(registry_fini) struct registry others = {0};
+    CLEANUP(member_set_fini) struct member_set m = {0};
 
+    RETURN_IF_ERROR(member_set_read(&m, c, true, ret_error));
     registry_init(&others, c);
-    for (size_t i = 0; st == ST_OK && i < m.count; i++) {
+    for (size_t i = 0; i < m.count; i++) {
         const char *name = m.list[i]->name;
         const Raftfs__MachineRecord *other = NULL;
         size_t kept = 0;
         if (m.list[i]->islearner || strcmp(name, machine) == 0)
             continue;
-        st = registry_get(&others, REGISTRY_MACHINES, name, &other, ret_error);
+        RETURN_IF_ERROR(registry_get(&others, REGISTRY_MACHINES, name, &other, ret_error));
         for (size_t k = 0; k < record->n_key_ids; k++)
             if (!other || !field_has_text(other->key_ids, other->n_key_ids, record->key_ids[k]))
                 record->key_ids[kept++] = record->key_ids[k];
@@ -89,42 +85,47 @@ static enum status spare_shared_keys(struct client *c, const char *machine, Raft
                     machine);
         record->n_key_ids = kept;
     }
-    registry_fini(&others);
-    member_set_fini(&m);
-    return st;
+    return ST_OK;
 }
 
 enum record_fate { RECORD_KEPT, RECORD_DELETED };
 
+static enum status commit_denials(struct registry *r, const char *machine, const Raftfs__MachineRecord *record, enum record_fate fate,
+                                  struct error *ret_error)
+{
+    for (size_t i = 0; i < record->n_key_ids; i++) {
+        if (i && i % DENIALS_PER_TXN == 0)
+            RETURN_IF_ERROR(registry_commit_part(r, ret_error));
+        if (!field_has_text(record->key_ids, i, record->key_ids[i])) /* a transaction may put a key only once */
+            registry_put(r, REGISTRY_DENIED, record->key_ids[i], slice_of_text(machine));
+    }
+    if (fate == RECORD_DELETED)
+        registry_delete(r, REGISTRY_MACHINES, machine);
+    return registry_commit(r, ret_error);
+}
+
 static enum status deny_keys(struct client *c, const char *machine, enum record_fate fate, struct error *ret_error)
 {
     Raftfs__MachineRecord *record = NULL;
-    struct registry r;
+    CLEANUP(registry_fini) struct registry r = {0};
+    bool is_voter;
     enum status st;
 
     registry_init(&r, c);
-    st = registry_get(&r, REGISTRY_MACHINES, machine, &record, ret_error);
-    if (record && record->role == RAFTFS__MACHINE_RECORD__ROLE__VOTER)
-        st = spare_shared_keys(c, machine, record, ret_error);
-    for (size_t i = 0; st == ST_OK && record && i < record->n_key_ids; i++) {
-        if (i && i % DENIALS_PER_TXN == 0)
-            st = registry_commit_part(&r, ret_error);
-        if (!field_has_text(record->key_ids, i, record->key_ids[i])) /* a transaction may put a key only once */
-            registry_put(&r, REGISTRY_DENIED, record->key_ids[i], slice_of_text(machine));
-    }
-    if (record && fate == RECORD_DELETED)
-        registry_delete(&r, REGISTRY_MACHINES, machine);
-    if (st == ST_OK)
-        st = registry_commit(&r, ret_error);
+    RETURN_IF_ERROR(registry_get(&r, REGISTRY_MACHINES, machine, &record, ret_error));
+    if (!record)
+        return ST_OK;
+    is_voter = record->role == RAFTFS__MACHINE_RECORD__ROLE__VOTER;
+    if (is_voter)
+        RETURN_IF_ERROR(spare_shared_keys(c, machine, record, ret_error));
+    st = commit_denials(&r, machine, record, fate, ret_error);
     if (r.has_conflict)
-        st = error_set(ret_error, ST_BUSY, "%s has just got new certificates", machine);
-    if (record && record->n_key_ids && st == ST_OK)
+        return error_set(ret_error, ST_BUSY, "%s has just got new certificates", machine);
+    RETURN_IF_ERROR(st);
+    if (record->n_key_ids)
         fprintf(stderr, "raftctl: the cluster now refuses the certificates of %s%s\n", machine,
-                record->role == RAFTFS__MACHINE_RECORD__ROLE__VOTER
-                    ? "; it had the CA's key, so run raftctl rotate-ca unless its disk is erased"
-                    : "");
-    registry_fini(&r);
-    return st;
+                is_voter ? "; it had the CA's key, so run raftctl rotate-ca unless its disk is erased" : "");
+    return ST_OK;
 }
 
 enum status removal_deny_keys(struct client *c, const char *machine, struct error *ret_error)
@@ -137,18 +138,22 @@ void removal_warn_of_unknown_keys(const char *machine)
     fprintf(stderr, "raftctl: warning: %s never reported its keys, so its certificates stay valid until raftctl rotate-ca\n", machine);
 }
 
+static enum status remove_user_if_exists(struct client *c, const char *user, struct error *ret_error)
+{
+    enum status st = user_remove(c, user, ret_error);
+
+    return st == ST_USER_NOT_FOUND ? ST_OK : st;
+}
+
 /* The keys come last, because the client may be using one of them. */
 static enum status withdraw(struct client *c, const char *machine, struct error *ret_error)
 {
-    struct buf user = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf user = {0};
 
     buf_printf(&user, CERT_USER_BEGIN "%s", machine);
-    st = user_remove(c, buf_text(&user), ret_error);
-    if (st == ST_OK || st == ST_USER_NOT_FOUND)
-        user_hosts_forget(c, slice_of_text("/"), buf_slice(&user), machine);
-    buf_fini(&user);
-    return st == ST_OK || st == ST_USER_NOT_FOUND ? deny_keys(c, machine, RECORD_DELETED, ret_error) : st;
+    RETURN_IF_ERROR(remove_user_if_exists(c, buf_text(&user), ret_error));
+    user_hosts_forget(c, slice_of_text("/"), buf_slice(&user), machine);
+    return deny_keys(c, machine, RECORD_DELETED, ret_error);
 }
 
 /*
@@ -158,26 +163,23 @@ static enum status withdraw(struct client *c, const char *machine, struct error 
 static enum status check_successor(struct client *c, const char *machine, struct error *ret_error)
 {
     Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN, other = role;
-    enum status st = removal_get_role(c, machine, &role, ret_error);
-    bool has_successor = false;
-    struct member_set m;
+    CLEANUP(member_set_fini) struct member_set m = {0};
 
-    if (st != ST_OK || (role != RAFTFS__MACHINE_RECORD__ROLE__VOTER && role != RAFTFS__MACHINE_RECORD__ROLE__TIEBREAKER))
-        return st;
-    st = member_set_read(&m, c, true, ret_error);
-    for (size_t i = 0; st == ST_OK && !has_successor && i < m.count; i++) {
+    RETURN_IF_ERROR(removal_get_role(c, machine, &role, ret_error));
+    if (role != RAFTFS__MACHINE_RECORD__ROLE__VOTER && role != RAFTFS__MACHINE_RECORD__ROLE__TIEBREAKER)
+        return ST_OK;
+    RETURN_IF_ERROR(member_set_read(&m, c, true, ret_error));
+    for (size_t i = 0; i < m.count; i++) {
         if (m.list[i]->islearner || !*m.list[i]->name || strcmp(m.list[i]->name, machine) == 0)
             continue;
-        st = removal_get_role(c, m.list[i]->name, &other, ret_error);
-        has_successor = other == role || other == RAFTFS__MACHINE_RECORD__ROLE__VOTER || other == RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
+        RETURN_IF_ERROR(removal_get_role(c, m.list[i]->name, &other, ret_error));
+        if (other == role || other == RAFTFS__MACHINE_RECORD__ROLE__VOTER || other == RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN)
+            return ST_OK;
     }
-    member_set_fini(&m);
-    if (st == ST_OK && !has_successor)
-        return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "%s is the only voter that can administer the cluster and renew its certificates; first add a voter with "
-                         "raftctl invite, or restore a backup on a machine that has the CA's key",
-                         machine);
-    return st;
+    return error_set(ret_error, ST_BAD_ARGUMENT,
+                     "%s is the only voter that can administer the cluster and renew its certificates; first add a voter with "
+                     "raftctl invite, or restore a backup on a machine that has the CA's key",
+                     machine);
 }
 
 /* Returns whether raftctl init or raftctl join has configured the client. */
@@ -191,75 +193,70 @@ static bool uses_cluster_ca(const struct client *c)
 /* Fails if the name is that of a group with machines, because revoking its invitation has not withdrawn them. */
 static enum status check_no_group(struct client *c, const char *name, struct error *ret_error)
 {
-    struct machine_group g;
-    enum status st = machine_group_read(&g, c, name, ret_error);
+    CLEANUP(machine_group_fini) struct machine_group g = {0};
 
-    if (st == ST_OK && buf_len(&g.users))
-        st =
-            error_set(ret_error, ST_BAD_ARGUMENT,
-                      "%s is a machine group, and its machines keep their access; to withdraw them all, run raftctl user remove --group %s",
-                      name, name);
-    machine_group_fini(&g);
-    return st;
+    RETURN_IF_ERROR(machine_group_read(&g, c, name, ret_error));
+    if (buf_len(&g.users))
+        return error_set(
+            ret_error, ST_BAD_ARGUMENT,
+            "%s is a machine group, and its machines keep their access; to withdraw them all, run raftctl user remove --group %s", name,
+            name);
+    return ST_OK;
 }
 
 /* Marks the group as withdrawn, so that a later invitation finishes the removal, and lets no further machine begin to join. */
 static enum status close_group(struct client *c, const char *name, struct error *ret_error)
 {
     Raftfs__GroupRecord record;
-    struct machine_group g;
+    CLEANUP(machine_group_fini) struct machine_group g = {0};
     bool is_revoked = false;
-    enum status st = machine_group_read(&g, c, name, ret_error);
 
+    RETURN_IF_ERROR(machine_group_read(&g, c, name, ret_error));
+    if (!g.exists)
+        return error_set(ret_error, ST_USER_NOT_FOUND, GROUP_MISSING_FORMAT, name);
     raftfs__group_record__init(&record);
     record.is_withdrawn = true;
     registry_update(&g.registry, REGISTRY_GROUPS, name, g.record, &record);
-    if (st == ST_OK)
-        st = g.exists ? registry_commit(&g.registry, ret_error) : error_set(ret_error, ST_USER_NOT_FOUND, GROUP_MISSING_FORMAT, name);
-    machine_group_fini(&g);
-    return st == ST_OK ? revoke_invitation(c, name, &is_revoked, ret_error) : st;
+    RETURN_IF_ERROR(registry_commit(&g.registry, ret_error));
+    return revoke_invitation(c, name, &is_revoked, ret_error);
 }
 
 /* Reads the reports once for all machines. */
 static enum status remove_machines(struct client *c, struct slice users, struct error *ret_error)
 {
-    enum status st = ST_OK;
-
-    for (struct slice rest = users; st == ST_OK && rest.len;) {
+    for (struct slice rest = users; rest.len;) {
         const char *user = options_next_value(&rest);
         bool is_revoked = false;
-        st = revoke_invitation(c, user + strlen(CERT_USER_BEGIN), &is_revoked, ret_error);
-        if (st == ST_OK)
-            st = user_remove(c, user, ret_error);
-        st = st == ST_USER_NOT_FOUND ? ST_OK : st;
+        RETURN_IF_ERROR(revoke_invitation(c, user + strlen(CERT_USER_BEGIN), &is_revoked, ret_error));
+        RETURN_IF_ERROR(remove_user_if_exists(c, user, ret_error));
     }
-    if (st == ST_OK)
-        user_hosts_forget(c, slice_of_text("/"), users, NULL);
-    for (struct slice rest = users; st == ST_OK && rest.len;)
-        st = deny_keys(c, options_next_value(&rest) + strlen(CERT_USER_BEGIN), RECORD_DELETED, ret_error);
-    return st;
+    user_hosts_forget(c, slice_of_text("/"), users, NULL);
+    for (struct slice rest = users; rest.len;)
+        RETURN_IF_ERROR(deny_keys(c, options_next_value(&rest) + strlen(CERT_USER_BEGIN), RECORD_DELETED, ret_error));
+    return ST_OK;
+}
+
+static enum status remove_closed_group(struct client *c, const char *name, struct error *ret_error)
+{
+    CLEANUP(machine_group_fini) struct machine_group g = {0};
+
+    RETURN_IF_ERROR(machine_group_read(&g, c, name, ret_error));
+    RETURN_IF_ERROR(machine_group_delete_roles(&g, ret_error));
+    RETURN_IF_ERROR(remove_machines(c, buf_slice(&g.users), ret_error));
+    registry_delete(&g.registry, REGISTRY_GROUPS, name);
+    return registry_commit(&g.registry, ret_error);
 }
 
 enum status removal_remove_group(struct client *c, const char *name, struct error *ret_error)
 {
-    struct machine_group g;
     struct error inner;
-    enum status st = close_group(c, name, ret_error);
+    enum status st;
 
+    RETURN_IF_ERROR(close_group(c, name, ret_error));
+    st = remove_closed_group(c, name, &inner);
     if (st != ST_OK)
-        return st;
-    st = machine_group_read(&g, c, name, &inner);
-    if (st == ST_OK)
-        st = machine_group_delete_roles(&g, &inner);
-    if (st == ST_OK)
-        st = remove_machines(c, buf_slice(&g.users), &inner);
-    registry_delete(&g.registry, REGISTRY_GROUPS, name);
-    if (st == ST_OK)
-        st = registry_commit(&g.registry, &inner);
-    machine_group_fini(&g);
-    return st == ST_OK
-               ? st
-               : error_set(ret_error, st, "machines of the group %s may still have access; repeat the command: %s", name, inner.text);
+        return error_set(ret_error, st, "machines of the group %s may still have access; repeat the command: %s", name, inner.text);
+    return ST_OK;
 }
 
 /* ---- members ---- */
@@ -305,28 +302,26 @@ static enum status find_machine(struct client *c, const struct member_set *m, co
 {
     struct machine_search search = {m, member, out};
     const Raftfs__MachineRecord *record = NULL;
-    struct registry r;
-    enum status st;
+    CLEANUP(registry_fini) struct registry r = {0};
 
     registry_init(&r, c);
-    st = *member->name ? registry_get(&r, REGISTRY_MACHINES, member->name, &record, ret_error)
-                       : registry_list(&r, REGISTRY_MACHINES, match_machine, &search, ret_error);
+    if (!*member->name)
+        return registry_list(&r, REGISTRY_MACHINES, match_machine, &search, ret_error);
+    RETURN_IF_ERROR(registry_get(&r, REGISTRY_MACHINES, member->name, &record, ret_error));
     if (record)
         match_machine(&search, member->name, record);
-    registry_fini(&r);
-    return st;
+    return ST_OK;
 }
 
 static enum status withdraw_member(struct client *c, const struct member_set *m, uint64_t id, const char *machine, struct error *ret_error)
 {
-    struct voter_client other = {0};
+    CLEANUP(voter_client_close) struct voter_client other = {0};
     struct error inner;
     bool has_lost_member = m->connected_id == id;
     enum status st = has_lost_member ? voter_client_open(&other, m, c, 0, &inner) : ST_OK;
 
     if (st == ST_OK)
         st = withdraw(has_lost_member ? &other.client : c, machine, &inner);
-    voter_client_close(&other);
     if (st == ST_OK)
         return ST_OK;
     return error_set(ret_error, st, "the certificates of %s may still be valid; run raftctl member remove %s on another machine: %s",
@@ -336,28 +331,25 @@ static enum status withdraw_member(struct client *c, const struct member_set *m,
 /* A member can be removed while the store rejects reads, as after the alarm CORRUPT. */
 static enum status remove_member(struct client *c, const struct member_set *m, const Etcdserverpb__Member *member, struct error *ret_error)
 {
-    struct buf machine = {0};
+    CLEANUP(buf_fini) struct buf machine = {0};
     struct error why;
-    enum status lookup = find_machine(c, m, member, &machine, &why), st;
+    enum status lookup = find_machine(c, m, member, &machine, &why);
     const char *name = buf_len(&machine) ? buf_text(&machine) : member->name;
     bool is_revoked = false;
 
-    st = buf_len(&machine) ? check_successor(c, name, ret_error) : ST_OK;
-    if (st == ST_OK && lookup == ST_OK && *name && revoke_invitation(c, name, &is_revoked, &why) != ST_OK)
+    if (buf_len(&machine))
+        RETURN_IF_ERROR(check_successor(c, name, ret_error));
+    if (lookup == ST_OK && *name && revoke_invitation(c, name, &is_revoked, &why) != ST_OK)
         fprintf(stderr, "raftctl: warning: %s may still have an open invitation; see raftctl invitations: %s\n", name, why.text);
-    if (st == ST_OK)
-        st = member_remove(m, c, member, ret_error);
-    if (st == ST_OK) {
-        admin_print("member %s (%" PRIx64 ") was removed", *member->name ? member->name : "without a name", member->id);
-        if (buf_len(&machine))
-            st = withdraw_member(c, m, member->id, buf_text(&machine), ret_error);
-        else if (lookup != ST_OK && c->tls)
-            fprintf(stderr, "raftctl: warning: cannot look up its certificates; repeat the command to withdraw them: %s\n", why.text);
-        else if (*member->name && uses_cluster_ca(c))
-            removal_warn_of_unknown_keys(member->name);
-    }
-    buf_fini(&machine);
-    return st;
+    RETURN_IF_ERROR(member_remove(m, c, member, ret_error));
+    admin_print("member %s (%" PRIx64 ") was removed", *member->name ? member->name : "without a name", member->id);
+    if (buf_len(&machine))
+        return withdraw_member(c, m, member->id, buf_text(&machine), ret_error);
+    if (lookup != ST_OK && c->tls)
+        fprintf(stderr, "raftctl: warning: cannot look up its certificates; repeat the command to withdraw them: %s\n", why.text);
+    else if (*member->name && uses_cluster_ca(c))
+        removal_warn_of_unknown_keys(member->name);
+    return ST_OK;
 }
 
 /* Removes a machine that has left the members, or has not joined yet. If there is none, ret_error keeps the caller's text. */
@@ -366,18 +358,14 @@ static enum status remove_non_member(struct client *c, const char *machine, stru
     Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
     bool is_revoked = false;
     struct error ignored;
-    enum status st;
 
     if (removal_get_role(c, machine, &role, &ignored) != ST_OK)
         return ST_MEMBER_NOT_FOUND;
     if (role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
         return error_set(ret_error, ST_MEMBER_NOT_FOUND,
                          "%s only mounts, and is not a member; run raftctl user remove " CERT_USER_BEGIN "%s", machine, machine);
-    st = check_successor(c, machine, ret_error);
-    if (st == ST_OK)
-        st = revoke_invitation(c, machine, &is_revoked, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(check_successor(c, machine, ret_error));
+    RETURN_IF_ERROR(revoke_invitation(c, machine, &is_revoked, ret_error));
     if (is_member_role(role))
         return withdraw(c, machine, ret_error);
     return is_revoked ? check_no_group(c, machine, ret_error) : ST_MEMBER_NOT_FOUND;
@@ -386,17 +374,15 @@ static enum status remove_non_member(struct client *c, const char *machine, stru
 enum status removal_remove_member(struct client *c, const char *name_or_id, struct error *ret_error)
 {
     const Etcdserverpb__Member *member = NULL;
-    struct member_set m;
-    enum status st = member_set_read(&m, c, true, ret_error);
+    CLEANUP(member_set_fini) struct member_set m = {0};
+    enum status st;
 
-    if (st == ST_OK)
-        st = member_set_find(&m, name_or_id, &member, ret_error);
-    if (st == ST_OK)
-        st = remove_member(c, &m, member, ret_error);
-    else if (st == ST_MEMBER_NOT_FOUND)
-        st = remove_non_member(c, name_or_id, ret_error);
-    member_set_fini(&m);
-    return st;
+    RETURN_IF_ERROR(member_set_read(&m, c, true, ret_error));
+    st = member_set_find(&m, name_or_id, &member, ret_error);
+    if (st == ST_MEMBER_NOT_FOUND)
+        return remove_non_member(c, name_or_id, ret_error);
+    RETURN_IF_ERROR(st);
+    return remove_member(c, &m, member, ret_error);
 }
 
 /* ---- users ---- */
@@ -404,28 +390,26 @@ enum status removal_remove_member(struct client *c, const char *name_or_id, stru
 static bool was_withdrawn(struct client *c, const char *machine)
 {
     struct error ignored;
-    struct registry r;
+    CLEANUP(registry_fini) struct registry r = {0};
     bool is_found = false;
 
     registry_init(&r, c);
-    is_found = registry_has_denied_keys(&r, machine, &is_found, &ignored) == ST_OK && is_found;
-    registry_fini(&r);
-    return is_found;
+    return registry_has_denied_keys(&r, machine, &is_found, &ignored) == ST_OK && is_found;
 }
 
 /* Denying the keys of a member could cost the quorum. */
 static enum status deny_unless_member(struct client *c, const char *machine, Raftfs__MachineRecord__Role role, struct error *ret_error)
 {
-    struct member_set m;
-    enum status st = member_set_read(&m, c, true, ret_error);
+    CLEANUP(member_set_fini) struct member_set m = {0};
 
-    if (st == ST_OK && is_member_role(role) && has_other_member(&m, slice_of_text(machine), NULL))
+    RETURN_IF_ERROR(member_set_read(&m, c, true, ret_error));
+    if (is_member_role(role) && has_other_member(&m, slice_of_text(machine), NULL)) {
         fprintf(stderr, "raftctl: warning: %s is still a member, and keeps its certificates; run raftctl member remove %s\n", machine,
                 machine);
-    else if (st == ST_OK && (st = check_successor(c, machine, ret_error)) == ST_OK)
-        st = deny_keys(c, machine, RECORD_DELETED, ret_error);
-    member_set_fini(&m);
-    return st;
+        return ST_OK;
+    }
+    RETURN_IF_ERROR(check_successor(c, machine, ret_error));
+    return deny_keys(c, machine, RECORD_DELETED, ret_error);
 }
 
 enum status removal_remove_user(struct client *c, const char *user, struct error *ret_error)
@@ -433,22 +417,25 @@ enum status removal_remove_user(struct client *c, const char *user, struct error
     const char *machine = slice_has_prefix(slice_of_text(user), slice_of_text(CERT_USER_BEGIN)) ? user + strlen(CERT_USER_BEGIN) : NULL;
     Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
     bool is_revoked = false;
-    enum status st = machine ? revoke_invitation(c, machine, &is_revoked, ret_error) : ST_OK;
     struct error inner;
+    enum status st;
 
-    if (st == ST_OK && machine)
-        st = removal_get_role(c, machine, &role, ret_error);
-    if (st == ST_OK)
-        st = user_remove(c, user, ret_error);
-    if ((st == ST_OK || st == ST_USER_NOT_FOUND) && *user)
+    if (machine) {
+        RETURN_IF_ERROR(revoke_invitation(c, machine, &is_revoked, ret_error));
+        RETURN_IF_ERROR(removal_get_role(c, machine, &role, ret_error));
+    }
+    st = user_remove(c, user, ret_error);
+    if (st != ST_OK && st != ST_USER_NOT_FOUND)
+        return st;
+    if (*user)
         user_hosts_forget(c, slice_of_text("/"), slice_of_text(user), NULL);
-    if (!machine || (st != ST_OK && st != ST_USER_NOT_FOUND))
+    if (!machine)
         return st;
     if (role != RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN) {
         st = deny_unless_member(c, machine, role, &inner);
-        return st == ST_OK
-                   ? st
-                   : error_set(ret_error, st, "the certificates of %s may still be valid; repeat the command: %s", machine, inner.text);
+        if (st != ST_OK)
+            return error_set(ret_error, st, "the certificates of %s may still be valid; repeat the command: %s", machine, inner.text);
+        return ST_OK;
     }
     if (was_withdrawn(c, machine)) /* scripts for release 0.3.0 run this command after raftctl member remove */
         return ST_OK;
@@ -462,12 +449,11 @@ enum status removal_remove_named(struct client *c, const char *name, struct buf 
     struct slice group = slice_of_text(name);
     struct error why;
     bool exists = false;
-    enum status st = user_exists(c, name, &exists, ret_error);
+    enum status st;
 
-    if (st == ST_OK && !exists && *name)
-        st = user_hosts_find_machine(c, name, user, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(user_exists(c, name, &exists, ret_error));
+    if (!exists && *name)
+        RETURN_IF_ERROR(user_hosts_find_machine(c, name, user, ret_error));
     exists |= buf_len(user) > 0;
     if (!buf_len(user))
         buf_append_text(user, name);
