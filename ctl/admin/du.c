@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <uthash.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/runner.h"
@@ -35,6 +36,12 @@ struct counter {
     bool is_dir, counts_live;
     int64_t depth;
 };
+
+static void counter_fini(struct counter *n)
+{
+    HASH_CLEAR(hh, n->children);
+    store_view_fini(&n->view);
+}
 
 static struct usage *usage_of(struct counter *n, struct slice key)
 {
@@ -81,16 +88,15 @@ static void on_event(void *arg, const Mvccpb__Event *e)
 static enum status count_revision(struct counter *n, int64_t rev, struct error *ret_error)
 {
     Etcdserverpb__RangeResponse *r = NULL;
-    enum status st;
 
     if (n->is_dir)
         return store_view_scan(
             &n->view, &(struct store_scan){.prefix = n->current->key, .rev = rev, .is_transient = true, .key_fn = on_key, .arg = n},
             ret_error);
-    st = store_view_range(&n->view, &(struct range_args){.key = n->total.key, .rev = rev}, &r, ret_error);
-    if (st == ST_OK && r->n_kvs)
+    RETURN_IF_ERROR(store_view_range(&n->view, &(struct range_args){.key = n->total.key, .rev = rev}, &r, ret_error));
+    if (r->n_kvs)
         count(n, r->kvs[0]);
-    return st;
+    return ST_OK;
 }
 
 /* Bisects, because no request reports the compacted revision to every user. */
@@ -116,30 +122,25 @@ static enum status find_oldest_revision(struct counter *n, int64_t *ret_rev, str
 static enum status count_stored(struct counter *n, struct error *ret_error)
 {
     struct history_query h = {.from = n->current->key, .last_rev = n->view.rev, .is_exact = true, .event_fn = on_event, .arg = n};
-    struct buf end = {0};
-    enum status st = n->oldest_rev ? ST_OK : find_oldest_revision(n, &n->oldest_rev, ret_error);
+    CLEANUP(buf_fini) struct buf end = {0};
 
+    if (!n->oldest_rev)
+        RETURN_IF_ERROR(find_oldest_revision(n, &n->oldest_rev, ret_error));
     n->counts_live = false;
-    if (st == ST_OK)
-        st = count_revision(n, n->oldest_rev, ret_error);
+    RETURN_IF_ERROR(count_revision(n, n->oldest_rev, ret_error));
     if (n->is_dir)
         ns_prefix_end(n->current->key, &end);
     h.end = buf_slice(&end);
     h.first_rev = n->oldest_rev + 1;
-    if (st == ST_OK && h.first_rev <= h.last_rev)
-        st = history_read(&h, n->view.client, ret_error);
-    buf_fini(&end);
-    return st;
+    return h.first_rev <= h.last_rev ? history_read(&h, n->view.client, ret_error) : ST_OK;
 }
 
 static enum status count_usage(struct counter *n, struct usage *u, struct error *ret_error)
 {
-    enum status st;
-
     n->current = u;
     n->counts_live = true;
-    st = count_revision(n, 0, ret_error);
-    return st == ST_OK && u->has_history ? count_stored(n, ret_error) : st;
+    RETURN_IF_ERROR(count_revision(n, 0, ret_error));
+    return u->has_history ? count_stored(n, ret_error) : ST_OK;
 }
 
 /* Leaves out a family that the user may not read. Lease names are about no directory, so they count for / alone. */
@@ -147,7 +148,7 @@ static enum status count_family(struct counter *n, const struct key_family *f, s
 {
     bool can_watch = f->access != ACCESS_FILE || f->is_in_tree; /* a permission on a directory allows only listing its locks */
     struct usage *u = &n->families[f - key_families];
-    struct buf prefix = {0};
+    CLEANUP(buf_fini) struct buf prefix = {0};
     enum status st;
 
     if (!family_has_subjects(f) && n->total.key.len > 1)
@@ -160,7 +161,6 @@ static enum status count_family(struct counter *n, const struct key_family *f, s
     st = count_usage(n, u, ret_error);
     if (st == ST_PERMISSION_DENIED)
         u->has_history = false;
-    buf_fini(&prefix);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
@@ -176,12 +176,14 @@ static uint64_t size_of(const struct usage *u)
 
 static int compare_usage(const struct usage *a, const struct usage *b)
 {
-    return size_of(a) == size_of(b) ? slice_compare(a->key, b->key) : size_of(a) < size_of(b) ? -1 : 1;
+    if (size_of(a) == size_of(b))
+        return slice_compare(a->key, b->key);
+    return size_of(a) < size_of(b) ? -1 : 1;
 }
 
 static void add_row(struct table *t, const struct usage *u)
 {
-    struct buf label = {0};
+    CLEANUP(buf_fini) struct buf label = {0};
 
     table_add_size(t, u->live_bytes);
     table_add_number(t, (int64_t)u->live_keys);
@@ -200,7 +202,6 @@ static void add_row(struct table *t, const struct usage *u)
         admin_add_path(t, u->key);
         table_add_unknown(t);
     }
-    buf_fini(&label);
 }
 
 static void print_usage(struct counter *n, const struct admin_args *a)
@@ -208,7 +209,7 @@ static void print_usage(struct counter *n, const struct admin_args *a)
     static const struct table_column columns[] = {
         {"LIVE", "live_bytes", true},           {"KEYS", "keys", true},  {"HISTORY", "history_bytes", true},
         {"VERSIONS", "history_versions", true}, {"PATH", "path", false}, {NULL, "family", false}};
-    struct table t;
+    CLEANUP(table_fini) struct table t = {0};
 
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
     for (size_t i = 0; i < FAMILY_COUNT; i++)
@@ -219,41 +220,40 @@ static void print_usage(struct counter *n, const struct admin_args *a)
         add_row(&t, u);
     add_row(&t, &n->total);
     table_print(&t);
-    table_fini(&t);
 }
 
-static enum status du(struct command_call *call, struct error *ret_error)
+static enum status count_and_print(struct client *c, const struct admin_args *a, struct error *ret_error)
 {
-    const struct admin_args *a = call->conf;
-    struct counter n = {.depth = a->depth, .total.has_history = !a->is_live_only};
-    struct buf prefix = {0};
+    CLEANUP(counter_fini) struct counter n = {.depth = a->depth, .total.has_history = !a->is_live_only};
+    CLEANUP(buf_fini) struct buf prefix = {0};
     struct entry e = {0};
     bool is_found;
-    enum status st;
 
-    store_view_init(&n.view, call->client);
-    st = file_tree_find(&n.view, a->words[0] ? a->words[0] : "/", false, &e, ret_error);
+    store_view_init(&n.view, c);
+    RETURN_IF_ERROR(file_tree_find(&n.view, a->words[0] ? a->words[0] : "/", false, &e, ret_error));
     buf_append_slice(&prefix, e.key);
     if (e.kind == ENTRY_MISSING) /* a removed directory still has its history */
         buf_append_byte(&prefix, '/');
     n.is_dir = e.kind == ENTRY_DIR || e.kind == ENTRY_MISSING;
-    n.total.key = call->client->scope = buf_slice(&prefix);
-    if (st == ST_OK)
-        st = count_usage(&n, &n.total, ret_error);
+    n.total.key = c->scope = buf_slice(&prefix);
+    RETURN_IF_ERROR(count_usage(&n, &n.total, ret_error));
     is_found = e.kind != ENTRY_MISSING || is_used(&n.total);
-    for (size_t i = 0; st == ST_OK && n.is_dir && n.depth && i < FAMILY_COUNT; i++) {
-        st = count_family(&n, &key_families[i], ret_error);
+    for (size_t i = 0; n.is_dir && n.depth && i < FAMILY_COUNT; i++) {
+        RETURN_IF_ERROR(count_family(&n, &key_families[i], ret_error));
         is_found |= is_used(&n.families[i]);
     }
+    if (!is_found)
+        return error_set(ret_error, ST_NOT_FOUND, "%s: no such file or directory", a->words[0]);
+    print_usage(&n, a);
+    return ST_OK;
+}
+
+static enum status du(struct command_call *call, struct error *ret_error)
+{
+    enum status st = count_and_print(call->client, call->conf, ret_error);
+
     if (st == ST_COMPACTED)
-        st = error_set(ret_error, st, "the store was compacted while it was being counted; run the command again");
-    if (st == ST_OK && !is_found)
-        st = error_set(ret_error, ST_NOT_FOUND, "%s: no such file or directory", a->words[0]);
-    if (st == ST_OK)
-        print_usage(&n, a);
-    HASH_CLEAR(hh, n.children);
-    store_view_fini(&n.view);
-    buf_fini(&prefix);
+        return error_set(ret_error, st, "the store was compacted while it was being counted; run the command again");
     return st;
 }
 

@@ -2,6 +2,7 @@
 /* raftctl embedded status and stop. Neither connects as a client, so they also work if the store has users, or hangs. */
 #include <ftw.h>
 
+#include "common/cleanup.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/embedded.h"
 #include "ctl/admin/runner.h"
@@ -22,12 +23,11 @@ static int count_file(const char *path, const struct stat *s, int type, struct F
 
 static enum status find_store(struct private_store *ret_store, struct error *ret_error)
 {
-    enum status st = private_store_locate(ret_store, ret_error);
-
-    if (st == ST_OK && !private_store_exists(ret_store))
+    RETURN_IF_ERROR(private_store_locate(ret_store, ret_error));
+    if (!private_store_exists(ret_store))
         return error_set(ret_error, ST_NOT_FOUND, "there is no private store in %s; raftfs creates it when it mounts without a source",
                          ret_store->home);
-    return st;
+    return ST_OK;
 }
 
 static enum status print_status(struct command_call *call, struct error *ret_error)
@@ -37,14 +37,15 @@ static enum status print_status(struct command_call *call, struct error *ret_err
                                                   {"SIZE", "disk_bytes", true},    {"DIRECTORY", "directory", false},
                                                   {"ENDPOINT", "endpoint", false}, {NULL, "log", false}};
     struct private_store s;
-    struct table t;
+    CLEANUP(table_fini) struct table t = {0};
     pid_t pid = 0;
-    enum status st = find_store(&s, ret_error);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(find_store(&s, ret_error));
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
-    table_add_text(&t, slice_of_text(private_store_is_listening(&s, &pid) ? "running" : private_store_is_locked(&s) ? "busy" : "stopped"));
+    if (private_store_is_listening(&s, &pid))
+        table_add_text(&t, slice_of_text("running"));
+    else
+        table_add_text(&t, slice_of_text(private_store_is_locked(&s) ? "busy" : "stopped"));
     admin_add_number(&t, pid);
     if (nftw(s.data_dir, count_file, WALK_DESCRIPTORS, FTW_PHYS) == 0)
         table_add_size(&t, walked_bytes);
@@ -54,21 +55,18 @@ static enum status print_status(struct command_call *call, struct error *ret_err
     table_add_text(&t, slice_of_text(s.client_url));
     table_add_text(&t, slice_of_text(s.log));
     table_print(&t);
-    table_fini(&t);
     return ST_OK;
 }
 
 static enum status stop(struct command_call *call, struct error *ret_error)
 {
     struct private_store s;
-    enum status st = find_store(&s, ret_error);
 
     (void)call;
-    if (st == ST_OK)
-        st = embedded_stop(&s, ret_error);
-    if (st == ST_OK)
-        admin_print("the private store is stopped; its data stays in %s", s.home);
-    return st;
+    RETURN_IF_ERROR(find_store(&s, ret_error));
+    RETURN_IF_ERROR(embedded_stop(&s, ret_error));
+    admin_print("the private store is stopped; its data stays in %s", s.home);
+    return ST_OK;
 }
 
 const struct command embedded_status_command = {

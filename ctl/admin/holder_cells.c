@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/admin/holder_cells.h"
 
+#include "common/cleanup.h"
 #include "ctl/admin/runner.h"
 #include "ctl/client/rpc.h"
 #include "fskeys/author.h"
@@ -13,7 +14,7 @@ bool holder_of_key(const Mvccpb__KeyValue *kv, struct holder *ret_holder)
 void holder_cells_add(struct table *t, const Mvccpb__KeyValue *kv)
 {
     Mvccpb__Author author = {0};
-    struct buf address = {0};
+    CLEANUP(buf_fini) struct buf address = {0};
     struct holder h = {0};
 
     if (kv && kv->author)
@@ -32,5 +33,4 @@ void holder_cells_add(struct table *t, const Mvccpb__KeyValue *kv)
     admin_add_text(t, h.user);
     admin_add_text(t, author.who_case == MVCCPB__AUTHOR__WHO_USER ? slice_of_field(author.user) : slice_of(NULL, 0));
     admin_add_time(t, kv ? kv->create_time : 0);
-    buf_fini(&address);
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/holder_cells.h"
 #include "ctl/admin/leases.h"
@@ -74,16 +75,15 @@ static enum status add_key_row(struct store_view *v, struct table *t, struct lea
 {
     struct slice locked = locked_file_of(key);
     Etcdserverpb__RangeResponse *r = NULL;
-    enum status st = ST_OK;
 
     if (v->is_raftd && (locked.len || !row.name_key))
-        st = store_view_range(v, &(struct range_args){.key = key, .keys_only = true, .authors = true}, &r, ret_error);
+        RETURN_IF_ERROR(store_view_range(v, &(struct range_args){.key = key, .keys_only = true, .authors = true}, &r, ret_error));
     if (r && r->n_kvs)
         row.holder_key = r->kvs[0];
     row.kind = locked.len ? "lock" : "file";
     row.key = locked.len ? locked : key;
     add_row(t, &row);
-    return st;
+    return ST_OK;
 }
 
 /* The lease of a directory's records has no holder, and never ends. etcd and raftd before 0.7.0 list it. */
@@ -97,19 +97,19 @@ static enum status add_lease(struct store_view *v, struct table *t, int64_t id, 
     struct lease_row row = {.name_key = name_key, .holder_key = name_key};
     size_t cell_count = t->cell_count;
     bool has_keys = false;
-    enum status st = lease_read(v, id, &row.lease, &has_keys, ret_error);
 
-    if (st != ST_OK || row.lease->ttl < 0) /* it may have ended meanwhile */
-        return st;
+    RETURN_IF_ERROR(lease_read(v, id, &row.lease, &has_keys, ret_error));
+    if (row.lease->ttl < 0) /* it may have ended meanwhile */
+        return ST_OK;
     if (holds_only_records(row.lease))
         return ST_OK;
-    for (size_t i = 0; st == ST_OK && i < row.lease->n_keys; i++)
+    for (size_t i = 0; i < row.lease->n_keys; i++)
         if (!lease_name_is_key(slice_of_field(row.lease->keys[i])))
-            st = add_key_row(v, t, row, slice_of_field(row.lease->keys[i]), ret_error);
+            RETURN_IF_ERROR(add_key_row(v, t, row, slice_of_field(row.lease->keys[i]), ret_error));
     row.kind = has_keys ? "nothing" : "hidden";
     if (t->cell_count == cell_count)
         add_row(t, &row);
-    return st;
+    return ST_OK;
 }
 
 static int compare_ids(const void *a, const void *b)
@@ -126,26 +126,20 @@ static enum status list_leases(struct command_call *call, struct error *ret_erro
                                                   {"LEFT", "remaining", true}, HOLDER_COLUMNS,          {"HOLDS", "holds", false},
                                                   {"PATH", "path", false}};
     Etcdserverpb__LeaseLeasesResponse *r = NULL;
-    struct key_set names = {0};
-    struct store_view v;
-    struct table t;
-    enum status st;
+    CLEANUP(key_set_fini) struct key_set names = {0};
+    CLEANUP(store_view_fini) struct store_view v = {0};
+    CLEANUP(table_fini) struct table t = {0};
 
     store_view_init(&v, call->client);
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
-    st = read_names(&v, &names, ret_error);
-    if (st == ST_OK)
-        st = rpc_call(call->client, RPC_LEASE_LIST, slice_of(NULL, 0), &v.arena, &r, ret_error);
-    if (st == ST_OK && r->n_leases)
+    RETURN_IF_ERROR(read_names(&v, &names, ret_error));
+    RETURN_IF_ERROR(rpc_call(call->client, RPC_LEASE_LIST, slice_of(NULL, 0), &v.arena, &r, ret_error));
+    if (r->n_leases)
         qsort(r->leases, r->n_leases, sizeof(Etcdserverpb__LeaseStatus *), compare_ids);
-    for (size_t i = 0; st == ST_OK && i < r->n_leases; i++)
-        st = add_lease(&v, &t, r->leases[i]->id, find_name_key(&names, r->leases[i]->id), ret_error);
-    if (st == ST_OK)
-        table_print(&t);
-    key_set_fini(&names);
-    table_fini(&t);
-    store_view_fini(&v);
-    return st;
+    for (size_t i = 0; i < r->n_leases; i++)
+        RETURN_IF_ERROR(add_lease(&v, &t, r->leases[i]->id, find_name_key(&names, r->leases[i]->id), ret_error));
+    table_print(&t);
+    return ST_OK;
 }
 
 /* ---- revoke ---- */
@@ -154,8 +148,7 @@ static enum status list_leases(struct command_call *call, struct error *ret_erro
 static enum status find_lease(struct store_view *v, const char *word, int64_t *ret_id, struct error *ret_error)
 {
     const Mvccpb__KeyValue *name_key = NULL;
-    struct buf key = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf key = {0};
 
     if (strlen(word) == ID_DIGITS && strspn(word, "0123456789abcdefABCDEF") == ID_DIGITS) {
         *ret_id = (int64_t)strtoull(word, NULL, 16);
@@ -163,31 +156,33 @@ static enum status find_lease(struct store_view *v, const char *word, int64_t *r
     }
     buf_append(&key, LEASE_NAME_BEGIN, LEASE_NAME_BEGIN_BYTES);
     buf_append_text(&key, word);
-    st = store_view_get(v, buf_slice(&key), &name_key, ret_error);
-    buf_fini(&key);
-    if (st != ST_OK || !name_key)
-        return st == ST_OK ? ST_LEASE_NOT_FOUND : st;
+    RETURN_IF_ERROR(store_view_get(v, buf_slice(&key), &name_key, ret_error));
+    if (!name_key)
+        return ST_LEASE_NOT_FOUND;
     *ret_id = name_key->lease;
     return ST_OK;
+}
+
+static enum status find_and_revoke(struct client *c, const char *word, struct error *ret_error)
+{
+    CLEANUP(store_view_fini) struct store_view v = {0};
+    int64_t id = 0;
+
+    store_view_init(&v, c);
+    RETURN_IF_ERROR(find_lease(&v, word, &id, ret_error));
+    return rpc_revoke_lease(c, id, ret_error);
 }
 
 static enum status revoke_lease(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
-    struct store_view v;
-    int64_t id = 0;
-    enum status st;
+    enum status st = find_and_revoke(call->client, a->words[0], ret_error);
 
-    store_view_init(&v, call->client);
-    st = find_lease(&v, a->words[0], &id, ret_error);
-    if (st == ST_OK)
-        st = rpc_revoke_lease(call->client, id, ret_error);
     if (st == ST_LEASE_NOT_FOUND)
-        error_set(ret_error, st, "no lease has the name or ID \"%s\"; see raftctl leases", a->words[0]);
-    if (st == ST_OK)
-        admin_print("lease %s was revoked, with its files and locks", a->words[0]);
-    store_view_fini(&v);
-    return st;
+        return error_set(ret_error, st, "no lease has the name or ID \"%s\"; see raftctl leases", a->words[0]);
+    RETURN_IF_ERROR(st);
+    admin_print("lease %s was revoked, with its files and locks", a->words[0]);
+    return ST_OK;
 }
 
 const struct command leases_command = {

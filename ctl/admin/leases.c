@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/admin/leases.h"
 
+#include "common/cleanup.h"
 #include "proto/attributes.h"
 #include "proto/lock_keys.h"
 #include "proto/wire.h"
@@ -8,14 +9,11 @@
 static enum status request_ttl(struct store_view *v, int64_t id, bool with_keys, const Etcdserverpb__LeaseTimeToLiveResponse **ret_lease,
                                struct error *ret_error)
 {
-    struct buf request = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
 
     wire_int(&request, 1, id);
     wire_bool(&request, 2, with_keys);
-    st = rpc_call(v->client, RPC_LEASE_TTL, buf_slice(&request), &v->arena, ret_lease, ret_error);
-    buf_fini(&request);
-    return st;
+    return rpc_call(v->client, RPC_LEASE_TTL, buf_slice(&request), &v->arena, ret_lease, ret_error);
 }
 
 enum status lease_read(struct store_view *v, int64_t id, const Etcdserverpb__LeaseTimeToLiveResponse **ret_lease, bool *ret_has_keys,
@@ -26,9 +24,9 @@ enum status lease_read(struct store_view *v, int64_t id, const Etcdserverpb__Lea
 
     if (st == ST_PERMISSION_DENIED)
         st = request_ttl(v, id, false, ret_lease, ret_error);
-    if (st == ST_OK)
-        *ret_has_keys = has_keys;
-    return st;
+    RETURN_IF_ERROR(st);
+    *ret_has_keys = has_keys;
+    return ST_OK;
 }
 
 struct slice locked_file_of(struct slice key)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/holder_cells.h"
@@ -69,7 +70,7 @@ static void lock_prefix(struct slice key, bool is_dir, struct buf *ret_prefix)
 static enum status scan_locks(struct lock_reader *l, struct slice key, bool is_dir, struct error *ret_error)
 {
     size_t first = l->keys.count;
-    struct buf prefix = {0};
+    CLEANUP(buf_fini) struct buf prefix = {0};
     enum status st;
 
     lock_prefix(key, is_dir, &prefix);
@@ -78,15 +79,13 @@ static enum status scan_locks(struct lock_reader *l, struct slice key, bool is_d
                          ret_error);
     if (!is_dir)
         drop_other_files(&l->keys, first, key);
-    buf_fini(&prefix);
     return st;
 }
 
 static enum status read_batch(struct lock_reader *l, Mvccpb__KeyValue *const *files, size_t count, struct error *ret_error)
 {
     const Etcdserverpb__TxnResponse *r = NULL;
-    struct buf request = {0}, prefix = {0}, end = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0}, prefix = {0}, end = {0};
 
     for (size_t i = 0; i < count; i++) {
         lock_prefix(slice_of_field(files[i]->key), false, &prefix);
@@ -94,18 +93,15 @@ static enum status read_batch(struct lock_reader *l, Mvccpb__KeyValue *const *fi
         txn_range(&request, TXN_THEN,
                   &(struct range_args){.key = buf_slice(&prefix), .end = buf_slice(&end), .rev = l->view.rev, .authors = true});
     }
-    st = rpc_call(l->view.client, RPC_TXN, buf_slice(&request), &l->view.arena, &r, ret_error);
-    for (size_t i = 0; st == ST_OK && i < count; i++) {
+    RETURN_IF_ERROR(rpc_call(l->view.client, RPC_TXN, buf_slice(&request), &l->view.arena, &r, ret_error));
+    for (size_t i = 0; i < count; i++) {
         size_t first = l->keys.count;
 
         for (size_t k = 0; txn_answer(r, i) && k < txn_answer(r, i)->n_kvs; k++)
             on_lock_key(&l->keys, txn_answer(r, i)->kvs[k]);
         drop_other_files(&l->keys, first, slice_of_field(files[i]->key));
     }
-    buf_fini(&request);
-    buf_fini(&prefix);
-    buf_fini(&end);
-    return st;
+    return ST_OK;
 }
 
 /*
@@ -114,13 +110,13 @@ static enum status read_batch(struct lock_reader *l, Mvccpb__KeyValue *const *fi
  */
 static enum status read_each_file(struct lock_reader *l, struct slice prefix, struct error *ret_error)
 {
-    struct key_set files = {0};
-    enum status st = key_set_scan(&files, &l->view, (struct store_scan){.prefix = prefix}, ret_error);
+    CLEANUP(key_set_fini) struct key_set files = {0};
 
-    for (size_t i = 0; st == ST_OK && i < files.count; i += FILES_PER_REQUEST)
-        st = read_batch(l, files.list + i, files.count - i < FILES_PER_REQUEST ? files.count - i : FILES_PER_REQUEST, ret_error);
-    key_set_fini(&files);
-    return st;
+    RETURN_IF_ERROR(key_set_scan(&files, &l->view, (struct store_scan){.prefix = prefix}, ret_error));
+    for (size_t i = 0; i < files.count; i += FILES_PER_REQUEST)
+        RETURN_IF_ERROR(
+            read_batch(l, files.list + i, files.count - i < FILES_PER_REQUEST ? files.count - i : FILES_PER_REQUEST, ret_error));
+    return ST_OK;
 }
 
 static struct slice queue_of(const Mvccpb__KeyValue *kv)
@@ -140,7 +136,7 @@ static void add_entry(struct lock_reader *l, const Mvccpb__KeyValue *kv, const s
                            .is_fcntl = kv->key.data[queue_of(kv).len - 1] == 'p',
                            .is_exclusive = ranges_find_conflict(&p->ranges, &ALL_BYTES(RANGE_SHARED)) != NULL,
                            .blocker_id = blocker ? blocker->create_rev : 0};
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     for (size_t i = 0; i < p->ranges.count; i++) {
         const struct range *r = &p->ranges.list[i];
@@ -152,7 +148,6 @@ static void add_entry(struct lock_reader *l, const Mvccpb__KeyValue *kv, const s
     e.ranges = arena_copy(&l->view.arena, buf_slice(&text));
     l->list = mem_grow(l->list, &l->cap, l->count + 1, sizeof *l->list);
     l->list[l->count++] = e;
-    buf_fini(&text);
 }
 
 static void add_queue(struct lock_reader *l, Mvccpb__KeyValue **kvs, size_t count)
@@ -170,14 +165,13 @@ static void add_queue(struct lock_reader *l, Mvccpb__KeyValue **kvs, size_t coun
 /* A locked file may have been removed, or may not be committed yet. So a missing path can have locks, as a file or as a directory. */
 static enum status scan_missing(struct lock_reader *l, const char *path, struct slice key, bool takes_dir, struct error *ret_error)
 {
-    struct buf prefix = {0};
+    CLEANUP(buf_fini) struct buf prefix = {0};
     enum status st = scan_locks(l, key, false, ret_error);
 
     buf_append_slice(&prefix, key);
     buf_append_byte(&prefix, '/');
     if (st == ST_OK && takes_dir)
         st = scan_locks(l, buf_slice(&prefix), true, ret_error);
-    buf_fini(&prefix);
     if (st != ST_OK && st != ST_PERMISSION_DENIED)
         return st;
     return l->keys.count ? ST_OK
@@ -188,12 +182,11 @@ static enum status scan_missing(struct lock_reader *l, const char *path, struct 
 static enum status read_locks(struct lock_reader *l, const char *path, bool takes_dir, struct error *ret_error)
 {
     struct entry e = {0};
-    enum status st = file_tree_find(&l->view, path, true, &e, ret_error);
+    enum status st;
 
-    if (st == ST_OK && e.kind == ENTRY_DIR && !takes_dir)
+    RETURN_IF_ERROR(file_tree_find(&l->view, path, true, &e, ret_error));
+    if (e.kind == ENTRY_DIR && !takes_dir)
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is a directory; give a file that raftctl locks lists", path);
-    if (st != ST_OK)
-        return st;
     l->view.client->scope = e.key;
     if (e.kind == ENTRY_MISSING)
         st = scan_missing(l, path, e.key, takes_dir, ret_error);
@@ -201,14 +194,15 @@ static enum status read_locks(struct lock_reader *l, const char *path, bool take
         st = scan_locks(l, e.key.len > 1 ? e.key : slice_of(NULL, 0), e.kind == ENTRY_DIR, ret_error);
     if (st == ST_PERMISSION_DENIED && e.kind == ENTRY_DIR)
         st = read_each_file(l, e.key, ret_error);
+    RETURN_IF_ERROR(st);
     if (l->keys.count) /* in key order, the queue of another file can lie inside a queue */
         qsort(l->keys.list, l->keys.count, sizeof(Mvccpb__KeyValue *), compare_queues);
-    for (size_t first = 0, end = 0; st == ST_OK && first < l->keys.count; first = end) {
+    for (size_t first = 0, end = 0; first < l->keys.count; first = end) {
         while (end < l->keys.count && slice_equal(queue_of(l->keys.list[end]), queue_of(l->keys.list[first])))
             end++;
         add_queue(l, l->keys.list + first, end - first);
     }
-    return st;
+    return ST_OK;
 }
 
 /* ---- list ---- */
@@ -231,26 +225,22 @@ static enum status list_locks(struct command_call *call, struct error *ret_error
     static const struct table_column columns[] = {{"ID", "id", true},      {"PATH", "path", false},         {"STATE", "state", false},
                                                   {"MODE", "mode", false}, {"TYPE", "type", false},         {"BYTES", "bytes", false},
                                                   HOLDER_COLUMNS,          {"WAITS FOR", "waits_for", true}};
-    struct lock_reader l = {0};
+    CLEANUP(lock_reader_fini) struct lock_reader l = {0};
     bool has_unknown = false;
     struct holder holder;
-    struct table t;
-    enum status st;
+    CLEANUP(table_fini) struct table t = {0};
 
     store_view_init(&l.view, call->client);
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
-    st = read_locks(&l, a->words[0] ? a->words[0] : "/", true, ret_error);
+    RETURN_IF_ERROR(read_locks(&l, a->words[0] ? a->words[0] : "/", true, ret_error));
     for (size_t i = 0; i < l.count; i++) {
         add_row(&t, &l.list[i]);
         has_unknown |= !holder_of_key(l.list[i].kv, &holder);
     }
-    if (st == ST_OK)
-        table_print(&t);
+    table_print(&t);
     if (has_unknown)
         fputs("raftctl: some holders are unknown: recording them needs raftfs 0.3.0 or later, on raftd 0.2.0 or later\n", stderr);
-    table_fini(&t);
-    lock_reader_fini(&l);
-    return st;
+    return ST_OK;
 }
 
 /* ---- break ---- */
@@ -276,12 +266,11 @@ static enum status choose_holder(const struct lock_reader *l, const struct admin
 
 static enum status delete_key(struct store_view *v, const Mvccpb__KeyValue *kv, struct error *ret_error)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     enum status st;
 
     txn_delete(&request, TXN_THEN, slice_of_field(kv->key), slice_of(NULL, 0)); /* no later lock has the same key */
     st = rpc_send(v->client, RPC_TXN, buf_slice(&request), ret_error);
-    buf_fini(&request);
     return st == ST_PERMISSION_DENIED ? error_set(ret_error, st, RPC_NEEDS_ROOT_TEXT) : st;
 }
 
@@ -297,9 +286,7 @@ static enum status break_holder(struct store_view *v, const struct admin_args *a
     enum status st;
 
     v->client->scope = slice_of(NULL, 0); /* a denial is not about the file: the lock belongs to another user */
-    st = lease_read(v, kv->lease, &session, &has_keys, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(lease_read(v, kv->lease, &session, &has_keys, ret_error));
     if (!has_keys)
         return error_set(ret_error, ST_PERMISSION_DENIED,
                          "permission denied: the holder's mount has other locks, so this needs the root role");
@@ -318,25 +305,19 @@ static enum status break_lock(struct command_call *call, struct error *ret_error
 {
     const struct admin_args *a = call->conf;
     const Mvccpb__KeyValue *kv = NULL;
-    struct lock_reader l = {0};
-    struct buf who = {0};
+    CLEANUP(lock_reader_fini) struct lock_reader l = {0};
+    CLEANUP(buf_fini) struct buf who = {0};
     struct holder h;
-    enum status st;
 
     store_view_init(&l.view, call->client);
-    st = read_locks(&l, a->words[0], false, ret_error);
-    if (st == ST_OK)
-        st = choose_holder(&l, a, &kv, ret_error);
-    if (st == ST_OK)
-        st = break_holder(&l.view, a, kv, ret_error);
+    RETURN_IF_ERROR(read_locks(&l, a->words[0], false, ret_error));
+    RETURN_IF_ERROR(choose_holder(&l, a, &kv, ret_error));
+    RETURN_IF_ERROR(break_holder(&l.view, a, kv, ret_error));
     if (holder_of_key(kv, &h))
         buf_printf(&who, " of process %d on %.*s", (int)h.pid, (int)h.host.len, (const char *)h.host.data);
-    if (st == ST_OK)
-        admin_print("%s: lock %" PRId64 "%s is broken; the process keeps running, but its writes to the mount fail", a->words[0],
-                    kv->create_revision, buf_text(&who));
-    buf_fini(&who);
-    lock_reader_fini(&l);
-    return st;
+    admin_print("%s: lock %" PRId64 "%s is broken; the process keeps running, but its writes to the mount fail", a->words[0],
+                kv->create_revision, buf_text(&who));
+    return ST_OK;
 }
 
 const struct command locks_command = {

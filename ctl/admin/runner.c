@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "fskeys/ns.h"
@@ -50,7 +51,7 @@ void admin_add_time(struct table *t, int64_t unix_ns)
 
 void admin_add_path(struct table *t, struct slice key)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     if (!key.len || key.data[0] != '/') {
         admin_add_text(t, key);
@@ -61,5 +62,4 @@ void admin_add_path(struct table *t, struct slice key)
     if (slice_ends_with_slash(key)) /* a directory, not its file %empty */
         path.end -= strlen("%empty");
     table_add_text(t, buf_slice(&path));
-    buf_fini(&path);
 }

@@ -35,18 +35,15 @@ typedef enum status (*plan_fn)(struct change *ch, struct error *ret_error);
 static enum status send_txn(struct change *ch, bool updates_parent, int64_t *ret_rev, struct error *ret_error)
 {
     const Etcdserverpb__TxnResponse *r = NULL;
-    struct buf request = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
 
     buf_append_slice(&request, buf_slice(&ch->txn));
     buf_append_slice(&request, buf_slice(&ch->records_ops));
     if (updates_parent)
         buf_append_slice(&request, buf_slice(&ch->parent_ops));
-    st = rpc_call(ch->view.client, RPC_TXN, buf_slice(&request), &ch->view.arena, &r, ret_error);
-    if (st == ST_OK)
-        *ret_rev = r->succeeded ? r->header->revision : 0;
-    buf_fini(&request);
-    return st;
+    RETURN_IF_ERROR(rpc_call(ch->view.client, RPC_TXN, buf_slice(&request), &ch->view.arena, &r, ret_error));
+    *ret_rev = r->succeeded ? r->header->revision : 0;
+    return ST_OK;
 }
 
 static enum status send_with_fallback(struct change *ch, int64_t *ret_rev, struct error *ret_error)
@@ -77,41 +74,49 @@ static enum status commit(struct change *ch, int64_t *ret_rev, struct error *ret
     return error_set(ret_error, st, "%s. The change may have been committed; check with raftctl log", inner.text);
 }
 
-static enum status apply(struct change *ch, struct client *c, plan_fn plan, const char *result, struct error *ret_error)
+static void change_fini(struct change *ch)
 {
-    int64_t deadline_ns = 0, rev = 0;
-    enum status st;
+    key_set_fini(&ch->records);
+    buf_fini(&ch->records_ops);
+    store_view_fini(&ch->view);
+    buf_fini(&ch->txn);
+    buf_fini(&ch->parent_ops);
+}
 
-    do {
-        store_view_init(&ch->view, c);
-        key_set_init(&ch->records);
-        st = plan(ch, ret_error);
-        if (st == ST_OK)
-            st = commit(ch, &rev, ret_error);
-        if (rev)
-            records_finish_removal(&ch->records, c, rev);
-        key_set_fini(&ch->records);
-        buf_fini(&ch->records_ops);
-        store_view_fini(&ch->view);
-        buf_fini(&ch->txn);
-        buf_fini(&ch->parent_ops);
-        if (!deadline_ns) /* a slow upload must not use up the time for a retry */
-            deadline_ns = loop_now_ns(c->loop) + c->conf->timeout_ns;
-    } while (st == ST_OK && !rev && loop_now_ns(c->loop) < deadline_ns);
-    if (st == ST_OK && !rev)
+/* *ret_rev is 0 after a conflict. */
+static enum status try_apply(const struct change *wanted, struct client *c, plan_fn plan, int64_t *ret_rev, struct error *ret_error)
+{
+    CLEANUP(change_fini) struct change ch = {.args = wanted->args, .value = wanted->value, .mode = wanted->mode};
+
+    store_view_init(&ch.view, c);
+    key_set_init(&ch.records);
+    RETURN_IF_ERROR(plan(&ch, ret_error));
+    RETURN_IF_ERROR(commit(&ch, ret_rev, ret_error));
+    if (*ret_rev)
+        records_finish_removal(&ch.records, c, *ret_rev);
+    return ST_OK;
+}
+
+static enum status apply(const struct change *ch, struct client *c, plan_fn plan, const char *result, struct error *ret_error)
+{
+    int64_t deadline_ns, rev = 0;
+
+    RETURN_IF_ERROR(try_apply(ch, c, plan, &rev, ret_error));
+    deadline_ns = loop_now_ns(c->loop) + c->conf->timeout_ns; /* a slow upload must not use up the time for a retry */
+    while (!rev && loop_now_ns(c->loop) < deadline_ns)
+        RETURN_IF_ERROR(try_apply(ch, c, plan, &rev, ret_error));
+    if (!rev)
         return error_set(ret_error, ST_BUSY, "%s: other clients kept changing it, so nothing was changed; retry", ch->args->words[0]);
-    if (st == ST_OK)
-        admin_print("revision %" PRId64 ": %s %s", rev, result, ch->args->words[0]);
-    return st;
+    admin_print("revision %" PRId64 ": %s %s", rev, result, ch->args->words[0]);
+    return ST_OK;
 }
 
 static void stamp_directory(struct change *ch, struct slice prefix)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     attributes_stamp_key(prefix, &key);
     txn_put(&ch->parent_ops, TXN_THEN, buf_slice(&key), slice_of(NULL, 0), 0);
-    buf_fini(&key);
 }
 
 /* ---- put ---- */
@@ -121,26 +126,22 @@ static enum status plan_mode(struct change *ch, struct entry e, struct error *re
 {
     const Mvccpb__KeyValue *stored = NULL;
     struct slice message;
-    struct buf key = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf key = {0};
 
     attributes_key(false, e.key, &key);
-    st = store_view_get(&ch->view, buf_slice(&key), &stored, ret_error);
+    RETURN_IF_ERROR(store_view_get(&ch->view, buf_slice(&key), &stored, ret_error));
     message = entry_encode_mode(&e, S_ISLNK(ch->mode) ? NULL : stored, ch->mode, true, &ch->view.arena);
     txn_if_mod(&ch->txn, buf_slice(&key), stored ? stored->mod_revision : 0);
     txn_put(&ch->txn, TXN_THEN, buf_slice(&key), message, 0);
-    buf_fini(&key);
-    return st;
+    return ST_OK;
 }
 
 static enum status plan_put(struct change *ch, struct error *ret_error)
 {
     const char *path = ch->args->words[0];
     struct entry e = {0};
-    enum status st = file_tree_find(&ch->view, path, !ch->args->is_link, &e, ret_error);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(file_tree_find(&ch->view, path, !ch->args->is_link, &e, ret_error));
     if (e.kind == ENTRY_DIR || slice_ends_with_slash(slice_of_text(path)))
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is a directory; give the path of a file", path);
     txn_if_mod(&ch->txn, e.key, e.kv ? e.kv->mod_revision : 0);
@@ -160,7 +161,10 @@ static enum status parse_mode(const struct admin_args *a, mode_t *ret_mode, stru
                          PATH_MAX);
     if (strspn(a->mode, "01234567") != len || bits > 0777)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--mode %s: give an octal mode up to 0777, such as 0600", a->mode);
-    *ret_mode = a->is_link ? S_IFLNK | 0777 : len ? S_IFREG | (mode_t)bits : 0;
+    if (a->is_link)
+        *ret_mode = S_IFLNK | 0777;
+    else
+        *ret_mode = len ? S_IFREG | (mode_t)bits : 0;
     return ST_OK;
 }
 
@@ -181,25 +185,22 @@ static enum status put(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
     struct change ch = {.args = a};
-    struct buf input = {0};
-    enum status st = parse_mode(a, &ch.mode, ret_error);
+    CLEANUP(buf_fini) struct buf input = {0};
 
-    if (st == ST_OK && !a->words[1]) {
-        st = read_input(&input, ret_error);
+    RETURN_IF_ERROR(parse_mode(a, &ch.mode, ret_error));
+    if (!a->words[1]) {
+        RETURN_IF_ERROR(read_input(&input, ret_error));
         loop_run_once(call->client->loop, 0); /* the input may have taken long, and timeouts start from the loop's time */
     }
     ch.value = a->words[1] ? slice_of_text(a->words[1]) : buf_slice(&input);
-    if (st == ST_OK)
-        st = apply(&ch, call->client, plan_put, "wrote", ret_error);
-    buf_fini(&input);
-    return st;
+    return apply(&ch, call->client, plan_put, "wrote", ret_error);
 }
 
 /* ---- rm ---- */
 
 static void delete_file(struct change *ch, struct slice key)
 {
-    struct buf attributes = {0};
+    CLEANUP(buf_fini) struct buf attributes = {0};
 
     if (slice_ends_with_slash(key)) /* %empty: without its value, the key remains as its directory's marker */
         txn_put(&ch->txn, TXN_THEN, key, slice_of(NULL, 0), LEASE_KEPT);
@@ -207,7 +208,6 @@ static void delete_file(struct change *ch, struct slice key)
         txn_delete(&ch->txn, TXN_THEN, key, NO_END);
     attributes_key(false, key, &attributes);
     txn_delete(&ch->txn, TXN_THEN, buf_slice(&attributes), NO_END);
-    buf_fini(&attributes);
 }
 
 static void delete_tree(struct change *ch, struct slice prefix)
@@ -221,22 +221,19 @@ static void delete_tree(struct change *ch, struct slice prefix)
 /* Requires that the directory has no key but its marker. */
 static enum status require_empty(struct change *ch, struct slice prefix, bool has_value, struct error *ret_error)
 {
-    struct buf after_marker = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf after_marker = {0}, end = {0};
     Etcdserverpb__RangeResponse *r = NULL;
-    enum status st;
 
     ns_prefix_end(prefix, &end);
-    st = store_view_range(&ch->view, &(struct range_args){.key = prefix, .end = buf_slice(&end), .limit = 2}, &r, ret_error);
-    if (st == ST_OK && (has_value || r->n_kvs != 1 || r->kvs[0]->key.len != prefix.len || r->kvs[0]->value.len))
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: the directory is not empty; add --recursive to remove everything in it",
-                       ch->args->words[0]);
+    RETURN_IF_ERROR(store_view_range(&ch->view, &(struct range_args){.key = prefix, .end = buf_slice(&end), .limit = 2}, &r, ret_error));
+    if (has_value || r->n_kvs != 1 || r->kvs[0]->key.len != prefix.len || r->kvs[0]->value.len)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the directory is not empty; add --recursive to remove everything in it",
+                         ch->args->words[0]);
     buf_append_slice(&after_marker, prefix);
     buf_append_byte(&after_marker, 0);
     txn_if_value(&ch->txn, prefix, slice_of(NULL, 0));
     txn_if_create(&ch->txn, buf_slice(&after_marker), buf_slice(&end), 0);
-    buf_fini(&after_marker);
-    buf_fini(&end);
-    return st;
+    return ST_OK;
 }
 
 static enum status delete_directory(struct change *ch, struct slice prefix, struct error *ret_error)
@@ -251,14 +248,14 @@ static enum status delete_directory(struct change *ch, struct slice prefix, stru
     if (value)
         delete_file(ch, name);
     delete_tree(ch, prefix);
-    st = records_plan_removal(&ch->records, ch->view.client, prefix, &ch->records_ops, ret_error);
-    return st != ST_OK || ch->args->is_recursive ? st : require_empty(ch, prefix, value != NULL, ret_error);
+    RETURN_IF_ERROR(records_plan_removal(&ch->records, ch->view.client, prefix, &ch->records_ops, ret_error));
+    return ch->args->is_recursive ? ST_OK : require_empty(ch, prefix, value != NULL, ret_error);
 }
 
 /* As in a mount, a directory outlives its last entry: it gets its marker if it has no key besides `name` and those below it. */
 static void keep_parent(struct change *ch, struct slice parent, struct slice name)
 {
-    struct buf txn = {0}, from = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf txn = {0}, from = {0}, end = {0};
 
     txn_if_create(&txn, parent, name, 0);
     buf_append_slice(&from, name);
@@ -271,9 +268,6 @@ static void keep_parent(struct change *ch, struct slice parent, struct slice nam
     txn_if_create(&txn, buf_slice(&from), buf_slice(&end), 0);
     txn_put(&txn, TXN_THEN, parent, slice_of(NULL, 0), 0);
     txn_nest(&ch->parent_ops, TXN_THEN, buf_slice(&txn));
-    buf_fini(&txn);
-    buf_fini(&from);
-    buf_fini(&end);
 }
 
 static enum status plan_rm(struct change *ch, struct error *ret_error)
@@ -283,15 +277,12 @@ static enum status plan_rm(struct change *ch, struct error *ret_error)
     struct entry e = {0};
     struct slice name;
     char *trimmed;
-    enum status st;
 
     while (len > 1 && path[len - 1] == '/') /* "LINK/" must not remove the directory that the link leads to */
         len--;
     trimmed = arena_alloc(&ch->view.arena, len + 1);
     *(char *)mempcpy(trimmed, path, len) = 0;
-    st = file_tree_find_existing(&ch->view, trimmed, false, &e, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(file_tree_find_existing(&ch->view, trimmed, false, &e, ret_error));
     if (!e.name.len)
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s: /, . and .. cannot be removed; name the entries to remove", path);
     if (path[len] && e.kind != ENTRY_DIR)
