@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "ctl/client/rpc.h"
 #include "fskeys/request.h"
 #include "proto/rpc.pb-c.h"
@@ -14,14 +15,11 @@
 bool endpoint_accepts(const struct client_conf *conf)
 {
     struct client_conf anonymous = *conf;
-    struct client c;
+    CLEANUP(client_close) struct client c = {0};
     struct error ignored = {0};
-    bool accepts;
 
     anonymous.user = anonymous.password = anonymous.token = "";
-    accepts = client_open(&c, &anonymous, &ignored) == ST_OK && client_await_connection(&c, conf->connect_timeout_ns);
-    client_close(&c);
-    return accepts;
+    return client_open(&c, &anonymous, &ignored) == ST_OK && client_await_connection(&c, conf->connect_timeout_ns);
 }
 
 /* ---- from a Status response to a summary ---- */
@@ -31,10 +29,17 @@ static Raftfs__MemberReport *find_member(struct arena *a, const Raftfs__ClusterR
     return report_find_member(r, report_id(a, id));
 }
 
+static const char *find_alarm_type(const char *text)
+{
+    if (strstr(text, "alarm:NOSPACE"))
+        return "NOSPACE";
+    return strstr(text, "alarm:CORRUPT") ? "CORRUPT" : NULL;
+}
+
 /* Every member lists all alarms, as "memberID:DECIMAL alarm:TYPE". Returns false for any other text. */
 static bool take_alarm(struct arena *a, Raftfs__ClusterReport *r, const char *text)
 {
-    const char *type = strstr(text, "alarm:NOSPACE") ? "NOSPACE" : strstr(text, "alarm:CORRUPT") ? "CORRUPT" : NULL;
+    const char *type = find_alarm_type(text);
     const char *id = strstr(text, "memberID:");
     Raftfs__MemberReport *m = id ? find_member(a, r, strtoull(id + strlen("memberID:"), NULL, 10)) : NULL;
     char ***list = m ? &m->alarms : &r->alarms;
@@ -61,10 +66,9 @@ static Raftfs__MemberSummary *summarize(struct arena *a, Raftfs__ClusterReport *
     s->store_bytes = status->dbsize > 0 ? (uint64_t)status->dbsize : 0;
     s->quota_bytes = status->dbsizequota > 0 ? (uint64_t)status->dbsizequota : 0;
     if (status->available || s->quota_bytes) {
+        uint64_t unused = s->quota_bytes > s->store_bytes ? s->quota_bytes - s->store_bytes : 0;
         s->available_case = RAFTFS__MEMBER_SUMMARY__AVAILABLE_AVAILABLE_BYTES;
-        s->available_bytes = status->available                 ? status->available - 1
-                             : s->quota_bytes > s->store_bytes ? s->quota_bytes - s->store_bytes
-                                                               : 0;
+        s->available_bytes = status->available ? status->available - 1 : unused;
     }
     for (size_t i = 0; i < status->n_errors; i++) {
         char *text = status->errors[i];
@@ -93,13 +97,12 @@ static Raftfs__MemberSummary *fetch_own_summary(struct client *c, struct arena *
 static enum status query_member(struct client *c, struct arena *a, Raftfs__ClusterReport *r, Raftfs__MemberReport *m,
                                 struct error *ret_error)
 {
-    void *response = NULL;
-    enum status st = rpc_call(c, RPC_STATUS, slice_of(NULL, 0), a, &response, ret_error);
-    const Etcdserverpb__StatusResponse *status = response;
+    const Etcdserverpb__StatusResponse *status = NULL;
     Raftfs__MemberSummary *own;
 
-    if (!status || !status->header || find_member(a, r, status->header->member_id) != m) /* the URL may lead to another member */
-        return st;
+    RETURN_IF_ERROR(rpc_call(c, RPC_STATUS, slice_of(NULL, 0), a, &status, ret_error));
+    if (!status->header || find_member(a, r, status->header->member_id) != m) /* the URL may lead to another member */
+        return ST_OK;
     m->state = report_text(a, STATE_UP);
     m->summary = summarize(a, r, status);
     own = status->available ? fetch_own_summary(c, a, status->header->member_id) : NULL;
@@ -154,20 +157,15 @@ static void add_members(struct arena *a, Raftfs__ClusterReport *r, const Etcdser
 enum status limited_report(struct client *c, struct arena *a, Raftfs__ClusterReport **ret_report, struct error *ret_error)
 {
     Raftfs__ClusterReport *r = report_new(a, clock_wall_ns() / NS_PER_S);
-    void *response = NULL;
-    enum status st = rpc_call(c, RPC_MEMBERS, slice_of(NULL, 0), a, &response, ret_error);
-    const Etcdserverpb__MemberListResponse *list = response;
+    const Etcdserverpb__MemberListResponse *list = NULL;
     Raftfs__MemberReport *reporter;
 
-    if (!list)
-        return st;
+    RETURN_IF_ERROR(rpc_call(c, RPC_MEMBERS, slice_of(NULL, 0), a, &list, ret_error));
     add_members(a, r, list);
     reporter = list->header ? find_member(a, r, list->header->member_id) : NULL;
     if (!reporter)
         return error_set(ret_error, ST_MEMBER_NOT_FOUND, "the endpoint is not in its own member list; give the client URL of a member");
-    st = query_member(c, a, r, reporter, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(query_member(c, a, r, reporter, ret_error));
     for (size_t i = 0; i < r->n_members; i++)
         visit_member(c, a, r, r->members[i]);
     r->cluster_id = report_id(a, list->header->cluster_id);

@@ -177,6 +177,15 @@ static bool has_alarm(const Raftfs__ClusterReport *r, const char *type)
     return has;
 }
 
+static const char *list_alarms(const Raftfs__ClusterReport *r)
+{
+    bool is_corrupt = has_alarm(r, "CORRUPT");
+
+    if (has_alarm(r, "NOSPACE"))
+        return is_corrupt ? "NOSPACE, CORRUPT" : "NOSPACE";
+    return is_corrupt ? "CORRUPT" : "none";
+}
+
 static void append_pending(const Raftfs__ClusterReport *r, bool shows_all, struct buf *out)
 {
     size_t count = shows_all || r->n_pending <= PENDING_ROWS_MAX ? r->n_pending : PENDING_ROWS_MAX;
@@ -200,7 +209,7 @@ static void append_pending(const Raftfs__ClusterReport *r, bool shows_all, struc
 
 static void append_facts(const Raftfs__ClusterReport *r, struct buf *out)
 {
-    bool no_space = has_alarm(r, "NOSPACE"), is_corrupt = has_alarm(r, "CORRUPT"), is_complete = !r->is_limited;
+    bool is_complete = !r->is_limited;
 
     for (size_t i = 0; i < r->n_members; i++)
         is_complete &= r->members[i]->summary || is_replica(r->members[i]);
@@ -208,10 +217,7 @@ static void append_facts(const Raftfs__ClusterReport *r, struct buf *out)
     report_append_escaped(r->cluster_id, out);
     buf_printf(out, ", revision %" PRId64 ", term %" PRIu64 ", reported by ", r->revision, r->term);
     append_member_name(r, r->reporter, out);
-    buf_printf(out, "\n" LABEL "%s%s%s\n", "Alarms", no_space ? "NOSPACE" : "", no_space && is_corrupt ? ", " : "",
-               is_corrupt ? "CORRUPT"
-               : no_space ? ""
-                          : "none");
+    buf_printf(out, "\n" LABEL "%s\n", "Alarms", list_alarms(r));
     if (r->last_backup_time)
         buf_printf(out, LABEL "%s ago\n", "Last backup", units_format_seconds(seconds_between(r->last_backup_time, r->time)).text);
     else
@@ -219,8 +225,10 @@ static void append_facts(const Raftfs__ClusterReport *r, struct buf *out)
     if (r->certificate_expiry_time > r->time)
         buf_printf(out, LABEL "the first expires in %s\n", "Certificates",
                    units_format_seconds(seconds_between(r->time, r->certificate_expiry_time)).text);
+    else if (r->certificate_expiry_time)
+        buf_printf(out, LABEL "expired\n", "Certificates");
     else
-        buf_printf(out, LABEL "%s\n", "Certificates", r->certificate_expiry_time ? "expired" : r->is_limited ? "unknown" : "none");
+        buf_printf(out, LABEL "%s\n", "Certificates", r->is_limited ? "unknown" : "none");
 }
 
 void screen_format(const Raftfs__ClusterReport *r, bool shows_all, bool counts_missing, struct buf *out)

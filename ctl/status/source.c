@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "common/cleanup.h"
 #include "ctl/client/rpc.h"
 #include "ctl/status/limited.h"
 #include "fskeys/request.h"
@@ -80,8 +81,9 @@ static enum status fetch(struct report_source *s, struct arena *a, Raftfs__Clust
         st = call_report(s, a, ret_report, ret_error);
     if (st != ST_UNKNOWN_METHOD)
         return st;
-    st = s->sends_password ? open_source(s, s->conf.timeout_ns, ret_error) : ST_OK;
-    return st == ST_OK ? limited_report(&s->client, a, ret_report, ret_error) : st;
+    if (s->sends_password)
+        RETURN_IF_ERROR(open_source(s, s->conf.timeout_ns, ret_error));
+    return limited_report(&s->client, a, ret_report, ret_error);
 }
 
 /* Adds the hosts to a report that lacks them. The reads get little time, and are skipped when they would fail, to avoid a delay. */
@@ -160,11 +162,10 @@ static Raftfs__ClusterReport *report_failure(const struct report_source *s, stru
 static void check_own_certificate(const struct client *c, struct arena *a, Raftfs__ClusterReport *r)
 {
     int64_t expiry_s = c->channel ? grpc_channel_certificate_expiry_s(c->channel) : 0;
-    struct buf message = {0};
+    CLEANUP(buf_fini) struct buf message = {0};
 
     if (!report_is_usual_expiry(r, expiry_s) && report_check_client_certificate(expiry_s, clock_wall_ns() / NS_PER_S, &message))
         report_add_problem(a, r, PROBLEM_CLIENT_CERTIFICATE, buf_text(&message));
-    buf_fini(&message);
 }
 
 enum status report_source_fetch(struct report_source *s, struct arena *a, Raftfs__ClusterReport **ret_report, struct error *ret_error)

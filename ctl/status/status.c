@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "ctl/client/retry.h"
 #include "ctl/status/screen.h"
 #include "ctl/status/source.h"
@@ -47,7 +48,7 @@ static void format_json(const Raftfs__ClusterReport *r, struct arena *a, struct 
 static enum status print_report(const struct status_conf *conf, const Raftfs__ClusterReport *r, struct arena *a, struct error *ret_error)
 {
     bool redraws = conf->watches && !conf->is_json && isatty(STDOUT_FILENO);
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     bool is_written;
 
     buf_append_text(&text, redraws ? CLEAR_SCREEN : "");
@@ -57,7 +58,6 @@ static enum status print_report(const struct status_conf *conf, const Raftfs__Cl
         screen_format(r, conf->shows_all, conf->fails_on_hosts, &text);
     buf_append_text(&text, conf->watches && !conf->is_json && !redraws ? "\n" : "");
     is_written = fputs(buf_text(&text), stdout) >= 0 && fflush(stdout) == 0;
-    buf_fini(&text);
     return is_written ? ST_OK : error_set(ret_error, ST_IO, "cannot write the report to standard output");
 }
 
@@ -67,37 +67,35 @@ static int exit_status_of(const char *health)
 
     if (!report_is(health, severity_name(severity)))
         return EXIT_UNKNOWN;
-    return severity == SEVERITY_CRITICAL ? EXIT_CRITICAL : severity == SEVERITY_WARNING ? EXIT_WARNING : EXIT_SUCCESS;
+    if (severity == SEVERITY_CRITICAL)
+        return EXIT_CRITICAL;
+    return severity == SEVERITY_WARNING ? EXIT_WARNING : EXIT_SUCCESS;
 }
 
 static enum status report_once(const struct status_conf *conf, struct report_source *source, int *ret_exit_status, struct error *ret_error)
 {
     Raftfs__ClusterReport *report = NULL;
-    struct arena a;
-    enum status st;
+    CLEANUP(arena_fini) struct arena a = {0};
 
     arena_init(&a);
-    st = report_source_fetch(source, &a, &report, ret_error);
-    if (st == ST_OK)
-        st = print_report(conf, report, &a, ret_error);
-    if (st == ST_OK)
-        *ret_exit_status = exit_status_of(conf->fails_on_hosts ? report->overall_health : report->health);
-    arena_fini(&a);
-    return st;
+    RETURN_IF_ERROR(report_source_fetch(source, &a, &report, ret_error));
+    RETURN_IF_ERROR(print_report(conf, report, &a, ret_error));
+    *ret_exit_status = exit_status_of(conf->fails_on_hosts ? report->overall_health : report->health);
+    return ST_OK;
 }
 
 static enum status run_status(struct command_call *call, struct error *ret_error)
 {
     const struct status_conf *conf = call->conf;
-    struct report_source source = {0};
-    enum status st;
+    CLEANUP(report_source_close) struct report_source source = {.conf = conf->client};
 
-    source.conf = conf->client;
     source.conf.awaits_lookups = conf->watches;
-    while ((st = report_once(conf, &source, &call->exit_status, ret_error)) == ST_OK && conf->watches)
+    for (;;) {
+        RETURN_IF_ERROR(report_once(conf, &source, &call->exit_status, ret_error));
+        if (!conf->watches)
+            return ST_OK;
         retry_pause(NULL, conf->interval_ns);
-    report_source_close(&source);
-    return st;
+    }
 }
 
 const struct command status_command = {

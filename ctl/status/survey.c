@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/order.h"
@@ -27,12 +28,18 @@ struct scopes {
     size_t count, cap;
 };
 
+static void scopes_fini(struct scopes *s)
+{
+    free(s->list);
+    arena_fini(&s->arena);
+}
+
 /* ---- what the user may read ---- */
 
 /* Adds the directory at which the range [from, end) starts, if the range has all reports at and below it. */
 static void add_scope(struct scopes *s, struct slice from, struct slice end)
 {
-    struct buf scope = {0}, scope_end = {0};
+    CLEANUP(buf_fini) struct buf scope = {0}, scope_end = {0};
 
     buf_append_slice(&scope, slice_compare(from, slice_of_text(ALL_REPORTS)) < 0 ? slice_of_text(ALL_REPORTS) : from);
     if (!slice_ends_with_slash(buf_slice(&scope)))
@@ -43,8 +50,6 @@ static void add_scope(struct scopes *s, struct slice from, struct slice end)
         s->list = mem_grow(s->list, &s->cap, s->count + 1, sizeof *s->list);
         s->list[s->count++] = arena_copy(&s->arena, buf_slice(&scope));
     }
-    buf_fini(&scope);
-    buf_fini(&scope_end);
 }
 
 static void drop_nested_scopes(struct scopes *s)
@@ -62,41 +67,42 @@ static void drop_nested_scopes(struct scopes *s)
 /* etcd does not list the caller's permissions, so raftctl tries all reports there. */
 static enum status read_scopes(struct scopes *s, struct client *c, struct error *ret_error)
 {
-    struct buf response = {0};
+    CLEANUP(buf_fini) struct buf response = {0};
+    const Raftfs__ViewerResponse *r;
     enum status st = client_call(c, rpc_methods[RPC_VIEWER].path, slice_of(NULL, 0), &response, ret_error);
-    const Raftfs__ViewerResponse *r =
-        st == ST_OK ? raftfs__viewer_response__unpack(&s->arena.allocator, buf_len(&response), buf_slice(&response).data) : NULL;
 
-    buf_fini(&response);
-    if (st == ST_OK && !r)
-        return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the user's permissions; check that the endpoint is raftd or etcd");
-    if (st == ST_UNKNOWN_METHOD || (r && r->reads_all))
+    if (st == ST_UNKNOWN_METHOD) {
         add_scope(s, slice_of(NULL, 0), slice_of("", 1));
-    for (size_t i = 0; r && i < r->n_readable; i++)
+        return ST_OK;
+    }
+    RETURN_IF_ERROR(st);
+    r = raftfs__viewer_response__unpack(&s->arena.allocator, buf_len(&response), buf_slice(&response).data);
+    if (!r)
+        return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the user's permissions; check that the endpoint is raftd or etcd");
+    if (r->reads_all)
+        add_scope(s, slice_of(NULL, 0), slice_of("", 1));
+    for (size_t i = 0; i < r->n_readable; i++)
         add_scope(s, slice_of_field(r->readable[i]->key), slice_of_field(r->readable[i]->range_end));
     drop_nested_scopes(s);
-    return st == ST_UNKNOWN_METHOD ? ST_OK : st;
+    return ST_OK;
 }
 
 /* A write raises the highest mod revision, and a deletion without a write lowers the number of keys. The response has one key. */
 static enum status append_version(struct client *c, struct slice scope, struct arena *arena, struct buf *out, struct error *ret_error)
 {
     const Etcdserverpb__RangeResponse *r = NULL;
-    struct buf request = {0}, end = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0}, end = {0};
 
     ns_prefix_end(scope, &end);
     request_range(&request, &(struct range_args){.key = scope, .end = buf_slice(&end), .limit = 1, .keys_only = true});
     wire_uint(&request, FIELD_SORT_ORDER, ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND);
     wire_uint(&request, FIELD_SORT_TARGET, ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__MOD);
-    st = rpc_call(c, RPC_RANGE, buf_slice(&request), arena, &r, ret_error);
-    if (st == ST_OK && r->n_kvs) {
+    RETURN_IF_ERROR(rpc_call(c, RPC_RANGE, buf_slice(&request), arena, &r, ret_error));
+    if (r->n_kvs) {
         buf_append_slice(out, scope);
         buf_printf(out, " %" PRIu64 " %" PRId64 " %" PRId64 "\n", r->header->cluster_id, r->count, r->kvs[0]->mod_revision);
     }
-    buf_fini(&request);
-    buf_fini(&end);
-    return st;
+    return ST_OK;
 }
 
 /* ---- the hosts ---- */
@@ -105,7 +111,7 @@ static enum status append_version(struct client *c, struct slice scope, struct a
 static enum status add_directory(struct survey *s, struct client *c, const struct fleet *f, size_t first, size_t end,
                                  struct error *ret_error)
 {
-    struct listing l = {0};
+    CLEANUP(listing_fini) struct listing l = {0};
     struct host_tally tally;
     bool has_missing = false, is_listed;
     enum status st;
@@ -120,23 +126,42 @@ static enum status add_directory(struct survey *s, struct client *c, const struc
         host_tally_add(&tally, f->hosts[i].name, &f->hosts[i].report, f->hosts[i].is_alive, false);
     s->directories = field_grow(&s->arena, s->directories, s->count);
     s->directories[s->count++] = host_tally_finish(&tally);
-    listing_fini(&l);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
 static enum status read_hosts(struct survey *s, struct client *c, struct slice scope, struct error *ret_error)
 {
-    struct fleet f;
-    enum status st = fleet_read(&f, c, slice_behind(scope, strlen(ROLLOUT_KEY_BEGIN)), FLEET_RANGE, ret_error);
+    CLEANUP(fleet_fini) struct fleet f = {0};
 
-    for (size_t first = 0, end = 0; st == ST_OK && first < f.count; first = end) {
+    RETURN_IF_ERROR(fleet_read(&f, c, slice_behind(scope, strlen(ROLLOUT_KEY_BEGIN)), FLEET_RANGE, ret_error));
+    for (size_t first = 0, end = 0; first < f.count; first = end) {
         while (end < f.count && slice_equal(f.hosts[end].prefix, f.hosts[first].prefix))
             end++;
-        st = add_directory(s, c, &f, first, end, ret_error);
+        RETURN_IF_ERROR(add_directory(s, c, &f, first, end, ret_error));
     }
     s->next_read_ns += (int64_t)f.count * (NS_PER_S / SURVEY_HOSTS_PER_S);
-    fleet_fini(&f);
-    return st;
+    return ST_OK;
+}
+
+static enum status read_if_changed(struct survey *s, struct client *c, struct error *ret_error)
+{
+    CLEANUP(scopes_fini) struct scopes scopes = {0};
+    CLEANUP(buf_fini) struct buf version = {0};
+
+    arena_init(&scopes.arena);
+    RETURN_IF_ERROR(read_scopes(&scopes, c, ret_error));
+    for (size_t i = 0; i < scopes.count; i++)
+        RETURN_IF_ERROR(append_version(c, scopes.list[i], &scopes.arena, &version, ret_error));
+    if (slice_equal(buf_slice(&version), buf_slice(&s->version)))
+        return ST_OK;
+    survey_fini(s);
+    arena_init(&s->arena);
+    s->version = TAKE(version);
+    s->next_read_ns = clock_monotonic_ns();
+    for (size_t i = 0; i < scopes.count; i++)
+        RETURN_IF_ERROR(read_hosts(s, c, scopes.list[i], ret_error));
+    directories_sort(s->directories, s->count);
+    return ST_OK;
 }
 
 /* ---- public functions ---- */
@@ -150,29 +175,12 @@ void survey_fini(struct survey *s)
 
 enum status survey_update(struct survey *s, struct client *c, struct error *ret_error)
 {
-    struct scopes scopes = {0};
-    struct buf version = {0};
     enum status st;
 
     if (clock_monotonic_ns() < s->next_read_ns)
         return ST_OK;
-    arena_init(&scopes.arena);
-    st = read_scopes(&scopes, c, ret_error);
-    for (size_t i = 0; st == ST_OK && i < scopes.count; i++)
-        st = append_version(c, scopes.list[i], &scopes.arena, &version, ret_error);
-    if (st == ST_OK && !slice_equal(buf_slice(&version), buf_slice(&s->version))) {
-        survey_fini(s);
-        arena_init(&s->arena);
-        buf_append_slice(&s->version, buf_slice(&version));
-        s->next_read_ns = clock_monotonic_ns();
-        for (size_t i = 0; st == ST_OK && i < scopes.count; i++)
-            st = read_hosts(s, c, scopes.list[i], ret_error);
-        directories_sort(s->directories, s->count);
-    }
+    st = read_if_changed(s, c, ret_error);
     if (st != ST_OK)
         survey_fini(s);
-    buf_fini(&version);
-    free(scopes.list);
-    arena_fini(&scopes.arena);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
