@@ -644,8 +644,8 @@ static void print_option(const struct option_row *row)
     buf_append_text(&text, help);
     if (adds_up(row))
         buf_append_text(&text, " May be repeated.");
-    if (strcmp(row->name, "help") != 0 && strcmp(row->name, "version") != 0)
-        buf_printf(&text, " Default: %s.", row->default_text && *row->default_text ? row->default_text : "none");
+    if (row->default_text && *row->default_text && strcmp(row->default_text, "false") != 0)
+        buf_printf(&text, " Default: %s.", row->default_text);
     print_wrapped(buf_text(&text), &column);
     printf("\n");
     buf_fini(&text);

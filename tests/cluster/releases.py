@@ -41,11 +41,12 @@ def by_tier(names):
 
 
 def options_in(text):
-    """Returns {option name: default value} from the output of --help, whose layout changed in release 0.3.0."""
+    """Returns {option name: default value} from the output of --help, whose layout changed in 0.3.0. Since 0.8.0, it omits "false"."""
     options = dict(re.findall(r"^  --(\S+) '(.*?)'  ", text, re.M))
-    for name, description in re.findall(r"^  --(\S+).*\n((?: {6}.*\n)+)", "" if options else text, re.M):
+    for name, value, description in re.findall(r"^  --(\S+)(.*)\n((?: {6}.*\n)+)", "" if options else text, re.M):
         default = re.search(r"Default: (\S+)\.$", " ".join(description.split()))
-        options[name] = default[1] if default and default[1] != "none" else ""
+        unset = "" if value else "false"
+        options[name] = default[1] if default and default[1] != "none" else unset
     return options
 
 

@@ -100,6 +100,7 @@ def test_each_command_shows_its_own_options_and_an_example():
         assert text.startswith(f"usage: raftctl {command} ") and "--cacert" not in text
         example = shlex.split(re.search(r"\nExample:\n  raftctl ([^|\n]*)", text)[1])
         assert " ".join(example).startswith(command) and run(*example, "--help").stdout == text
+        assert not re.search(r"Default:\s+(none|false)", text)
     assert "raftctl help connection" in run("help", "log").stdout and "connection" not in run("help", "check").stdout
 
 
