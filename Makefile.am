@@ -49,7 +49,8 @@ endif
 # What was installed is whole and runs from where it is.
 installcheck-local:
 	@for f in $(DESTDIR)$(bindir)/raftd $(DESTDIR)$(bindir)/raftctl $(DESTDIR)$(bindir)/raftfs; do $$f --version >/dev/null || exit 1; done
-	@for f in raftctl.8 raftd.8 raftfs.8 mount.raftfs.8; do test -s $(DESTDIR)$(mandir)/man8/$$f || { echo "no manual page $$f"; exit 1; }; done
+	@for f in raftctl.8 raftctl-publish.8 raftctl-sync.8 raftd.8 raftfs.8 mount.raftfs.8; do \
+		test -s $(DESTDIR)$(mandir)/man8/$$f || { echo "no manual page $$f"; exit 1; }; done
 if MOUNT_HELPER
 	@$(DESTDIR)$(mountdir)/mount.raftfs none /nowhere -f || { echo "no mount helper in $(mountdir)"; exit 1; }
 endif

@@ -90,7 +90,8 @@ static const struct {
 static const char help[] = "\n"
                            "PATH is a key or key prefix such as /app, not a path in a mount.\n"
                            "Commands that connect to a cluster take etcdctl's options and variables: see raftctl help connection.\n"
-                           "raftctl help COMMAND shows a command's arguments and options. raftctl(8) is the full reference.\n";
+                           "raftctl help COMMAND shows a command's arguments and options.\n"
+                           "raftctl(8), raftctl-publish(8) and raftctl-sync(8) are the full reference.\n";
 
 /* Returns the rest of a command's name after `group`, or NULL if the command is not in that group. NULL is the group of all commands. */
 static const char *name_in_group(const struct command *c, const char *group)

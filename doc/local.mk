@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 dist_man_MANS += doc/mount.raftfs.8 doc/raftfs-recipes.7 doc/raftctl.8 doc/raftd.8 doc/raftfs.8
-dist_man_MANS += doc/raftd-restart.8
+dist_man_MANS += doc/raftctl-publish.8 doc/raftctl-sync.8 doc/raftd-restart.8
 EXTRA_DIST += doc/benchmarks.md
 EXTRA_DIST += doc/releasing.md
 EXTRA_DIST += doc/testing.md

@@ -188,7 +188,7 @@ def test_the_demonstration_works_from_the_packages_without_root(machine):
 
 def test_the_client_needs_no_server_and_nothing_starts_by_itself(machine):
     machine.run(install_command(names=["raftfs"]))
-    machine.run("raftctl version; raftfs --version; man -w raftctl mount.raftfs; test ! -e /usr/bin/raftd")
+    machine.run("raftctl version; raftfs --version; man -w raftctl raftctl-publish raftctl-sync mount.raftfs; test ! -e /usr/bin/raftd")
     assert "raftctl init" in machine.run(install_command())
     assert "nothing to restart" in machine.run(install_command("upgrade"))
     assert machine.attempt("systemctl is-enabled raftd mnt-raftfs.mount").stdout.split() == ["disabled"] * 2

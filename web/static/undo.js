@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Chooses the commands that undo an entry of a ledger, by the rules of undo and revert in raftctl(8). Pure.
+// Chooses the commands that undo an entry of a ledger, by the rules of undo and revert in raftctl-publish(8). Pure.
 import { isInWaves } from "./ledger.js";
 import { shellPath } from "./shell.js";
 
