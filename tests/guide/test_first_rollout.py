@@ -42,7 +42,7 @@ def test_the_page(page, machines):
     assert "host web3 " in refusal(ci, f"echo 0 >app/workers\n{SIGNED_WAVES} --canary web3 --max-failed 1")
 
     print(guide.run(machines, until="In an emergency"))
-    assert machines["cloud1"].run("cat /run/app.workers") == "30\n"
+    assert machines["cloud1"].run("cat /etc/app/workers") == "30\n"
     machines.power_off("cloud1")
     output = ci.run(f"echo 40 >app/workers\n{SIGNED_WAVES}")
     print(output)
@@ -55,5 +55,6 @@ def test_the_page(page, machines):
 
     print(guide.run(machines, until="Hold one host"))
     assert running(machines) == ["30"] * 4
+    assert ci.run("raftctl log /app --limit 1").endswith("\tThe database cannot take the load\n")
     print(guide.run(machines))
     assert running(machines) == ["25"] * 4 and ci.run("raftctl rollout /app").count(" oncall@example.com ") == 4

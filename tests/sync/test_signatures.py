@@ -276,7 +276,7 @@ def test_the_listing_of_the_guide_is_the_one_that_is_signed(node, key, tmp_path)
     (source / "empty").mkdir(0o1750)
     (source / "a.b").chmod(0o400)
     raftctl.run(node, "publish", source, "/app", key.sign)
-    function = re.search(r"^listing\(\) \{.*?^\}", (GUIDE / "ci.md").read_text(), re.DOTALL | re.MULTILINE)[0]
+    function = re.search(r"^listing\(\) \{.*?^\}", (GUIDE.parent / "formats/signature.md").read_text(), re.DOTALL | re.MULTILINE)[0]
     digest = subprocess.check_output(["sh", "-c", f"{function}\nlisting | sha256sum"], cwd=source, text=True)[:64]
     assert raftctl.run(node, "get", f"/app/{SIGNATURE}").startswith(f"raftfs tree 1\npath /app/\nlisting {digest}\n-----BEGIN")
 
