@@ -47,6 +47,7 @@ EXTRA_DIST += doc/guide/manual-setup.md
 EXTRA_DIST += doc/guide/members.md
 EXTRA_DIST += doc/guide/migrating.md
 EXTRA_DIST += doc/guide/monitoring.md
+EXTRA_DIST += doc/guide/mount-uses.md
 EXTRA_DIST += doc/guide/mount.md
 EXTRA_DIST += doc/guide/production.md
 EXTRA_DIST += doc/guide/security.md

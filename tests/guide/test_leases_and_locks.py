@@ -20,11 +20,7 @@ def test_the_page(page, mounted):
     guide.run(mounted, until="Create a file that expires")
     assert mounted.run("cat /mnt/raftfs/jobs/runs") == "1\n"
 
-    value, remaining = guide.run(mounted, until="Register a service while it runs").splitlines()[:2]
+    value, remaining = guide.run(mounted).splitlines()[:2]
     assert value == "disk replacement"
     assert 60 < int(remaining) <= 3600
-
-    guide.run(mounted)
-    assert mounted.run("cat /mnt/raftfs/services/web1.*") == "10.0.0.5:80\n"
-    mounted.run("exec 9<&-")
-    wait_until("the service is unlisted", lambda: not mounted.run("ls /mnt/raftfs/services"))
+    mounted.run("cd /mnt/raftfs\nln -sT jobs claim\nln -sT jobs claim  # fails")

@@ -8,12 +8,14 @@ import contextlib
 import os
 import pathlib
 import platform
+import re
 import shutil
 import signal
 import subprocess
 import tempfile
 
 import network
+import pages
 import programs
 import pytest
 import servers
@@ -112,10 +114,31 @@ class Machine:
                 wait_until(f"{directory} is empty", lambda at=directory: os.rmdir(at) or True)
         self._process, self._cgroups = None, []
 
+    def _nsenter(self):
+        return ["nsenter", f"--target={self._pid}", "--all", "--root", "--wd"]
+
+    def open_shell(self):
+        """Returns a shell for the blocks of a page."""
+        self.run(f"mkdir -p {self._shared.parent}\nln -sT {SHARED} {self._shared}")  # the shell's files need the same path on both sides
+        return pages.Shell(self._shared / self.name, "/", ENVIRONMENT, self._nsenter())
+
+    def copy_packages(self, *names):
+        """Copies the files of the host's packages, with the dependencies that the machine lacks. No maintainer script runs."""
+        listing = subprocess.check_output(["dpkg-query", "-Wf", "${Package} ${Pre-Depends} ${Depends}\n"], text=True)
+        needs = {line.split()[0]: set(re.split("[ ,:]", line)) for line in listing.splitlines()}
+        absent = needs.keys() - self.run("dpkg-query -Wf '${Package} '").split()
+        wanted = set(names)
+        while more := (set().union(*(needs[name] for name in wanted)) & absent) - wanted:
+            wanted |= more
+        paths = subprocess.check_output(["dpkg-query", "--listfiles", *wanted], text=True).splitlines()
+        present = "\n".join(path[1:] for path in paths if os.path.lexists(path))
+        subprocess.run(["tar", "-cf", self._shared / "packages.tar", "-C/", "--no-recursion", "-T-"], input=present, text=True, check=True)
+        self.run(f"tar -xf {SHARED}/packages.tar -C/ --skip-old-files\nrm {SHARED}/packages.tar")
+
     def start(self, script, user="root"):
         """Starts a shell script that stops at its first failure, in the user's home directory. Returns the process."""
         become = [] if user == "root" else ["runuser", "-u", user, "--"]
-        command = ["nsenter", f"--target={self._pid}", "--all", "--root", "--wd", *become, "bash", "-ec", f"cd\n{script}"]
+        command = [*self._nsenter(), *become, "bash", "-ec", f"cd\n{script}"]
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
         return subprocess.Popen(command, env=ENVIRONMENT, text=True, **pipes)
 
@@ -148,4 +171,19 @@ def machines(names, directory, shared):
             machine.power_on()
         for machine in made:
             machine.wait_booted()
+        yield made
+
+
+@contextlib.contextmanager
+def with_build(names, build, directory):
+    """Boots machines, and installs a build of the host on them."""
+    if "RAFTFS_DEBIAN" in os.environ:
+        pytest.skip("this build runs only on this machine's release of Debian")
+    shared = directory / "shared"
+    shared.mkdir()
+    with machines(names, directory, shared) as made:
+        install = ["make", "-C", build, "install", f"DESTDIR={shared}"]
+        subprocess.run(install, env=os.environ | {"MAKEFLAGS": ""}, stdout=subprocess.DEVNULL, check=True)
+        for machine in made:
+            machine.run(f"tar -cC {SHARED} . | tar -xC / --keep-directory-symlink\nsystemd-sysusers raftd.conf\nsystemctl daemon-reload")
         yield made

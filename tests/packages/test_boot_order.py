@@ -1,14 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Whole Debian machines boot and shut down with units that depend on the mount of init and join, with and without a quorum."""
 
-import os
 import re
-import subprocess
 
 import containers
 import pages
 import pytest
-from containers import SHARED
 
 pytestmark = pytest.mark.full
 
@@ -28,18 +25,10 @@ ALLOWS_LOGINS = "systemctl is-active getty.target && systemctl is-active systemd
 @pytest.fixture
 def machines(build, tmp_path):
     """The members a and b with a plain path unit, and the read-only host c with the one of the guide."""
-    if "RAFTFS_DEBIAN" in os.environ:
-        pytest.skip("this build runs only on this machine's release of Debian")
     guide = (pages.GUIDE / "mount.md").read_text()
     shown = re.search(r"```ini\n(.*?)```", guide, re.DOTALL)[1]
     add_inotify = re.search(r"```console\n(echo RAFTFS_EXTRA_OPTIONS.*?)```", guide, re.DOTALL)[1]
-    shared = tmp_path / "shared"
-    shared.mkdir()
-    with containers.machines("abc", tmp_path, shared) as (a, b, c):
-        install = ["make", "-C", build, "install", f"DESTDIR={shared}"]
-        subprocess.run(install, env=os.environ | {"MAKEFLAGS": ""}, stdout=subprocess.DEVNULL, check=True)
-        for machine in a, b, c:
-            machine.run(f"tar -cC {SHARED} . | tar -xC / --keep-directory-symlink\nsystemd-sysusers raftd.conf\nsystemctl daemon-reload")
+    with containers.with_build("abc", build, tmp_path) as (a, b, c):
         a.run("raftctl init\nraftctl put /app/limit 1")
         b.run("raftctl join", stdin=a.run(f"raftctl invite b {b.address}"))
         assert "read-only" in c.run("raftctl join", stdin=a.run("raftctl invite c --mount-only"))

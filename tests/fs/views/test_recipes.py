@@ -226,7 +226,7 @@ def test_go_back_to_a_revision(shell):
 
 def test_a_service_is_listed_each_time_it_is_started(shell):
     """Each start comes right after the previous process was killed, whose lease may still exist."""
-    register = guide_block("leases-and-locks.md", "Register a service while it runs")
+    register = guide_block("mount-uses.md", "Register a service while it runs")
     code = register.replace("/mnt/raftfs", shell.mount.path) + "echo listed; exec sleep 1000"
     for _ in range(tiers.size(8, 20)):
         with subprocess.Popen(["bash", "-c", code], stdout=subprocess.PIPE) as service:
