@@ -190,19 +190,25 @@ static void converter_fini(struct converter *c)
     arena_fini(&c->arena);
 }
 
+static enum status convert_changes(struct converter *c, struct error *ret_error)
+{
+    RETURN_IF_ERROR(release_held(c, false, ret_error));
+    RETURN_IF_ERROR(bolt_reader_walk(c->bolt, ETCD_BUCKET_KEY, on_change, c, ret_error));
+    RETURN_IF_ERROR(fill_compact_revision(c, ret_error));
+    return release_held(c, true, ret_error);
+}
+
 enum status etcd_history_read(struct etcd_history *h, struct bolt_reader *bolt, struct error *ret_error)
 {
     CLEANUP(converter_fini)
     struct converter c = {
         .history = h, .bolt = bolt, .last = {.main = FIRST_REVISION - 1}, .secret = {{rng_seed_from_system(), rng_seed_from_system()}}};
+    enum status st;
 
     arena_init(&c.arena);
     if (h->compact_revision >= FIRST_REVISION)
         hold(&c, &(struct mvcc_kv){.mod_rev = h->compact_revision - 1}, 0, RECORD_BASE);
-    RETURN_IF_ERROR(release_held(&c, false, ret_error));
-    RETURN_IF_ERROR(bolt_reader_walk(bolt, ETCD_BUCKET_KEY, on_change, &c, ret_error));
-    RETURN_IF_ERROR(fill_compact_revision(&c, ret_error));
-    RETURN_IF_ERROR(release_held(&c, true, ret_error));
+    st = convert_changes(&c, ret_error);
     h->revision = c.last.main;
-    return ST_OK;
+    return st;
 }

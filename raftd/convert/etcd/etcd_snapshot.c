@@ -232,33 +232,34 @@ static enum status import_leases(const struct leases *leases, struct mvcc_import
 
 /* ---- the whole file ---- */
 
-static enum status read_buckets(struct etcd_snapshot *s, const char *label, struct mvcc_import *import, struct etcd_contents *contents,
+static enum status read_buckets(struct etcd_snapshot *s, struct etcd_history *history, struct etcd_contents *contents,
                                 struct error *ret_error)
 {
-    CLEANUP(leases_fini) struct leases leases = {0};
-    struct etcd_history history = {.import = import, .leases = &leases, .progress = s->progress, .label = label};
-
-    leases_init(&leases, rng_seed_from_system());
-    s->bolt.bytes_read = 0;
     RETURN_IF_ERROR(read_metadata(s, contents, ret_error));
-    history.compact_revision = contents->compact_revision;
-    RETURN_IF_ERROR(bolt_reader_walk(&s->bolt, ETCD_BUCKET_LEASE, on_lease, &leases, ret_error));
-    RETURN_IF_ERROR(etcd_history_read(&history, &s->bolt, ret_error));
-    RETURN_IF_ERROR(import_leases(&leases, import, ret_error));
-    contents->revision = history.revision;
-    contents->key_count = history.key_count;
-    contents->records_bytes = history.records_bytes;
-    contents->lease_count = leases_count(&leases);
-    leases_encode_summary(&leases, &contents->lease_summary);
+    history->compact_revision = contents->compact_revision;
+    RETURN_IF_ERROR(bolt_reader_walk(&s->bolt, ETCD_BUCKET_LEASE, on_lease, history->leases, ret_error));
+    RETURN_IF_ERROR(etcd_history_read(history, &s->bolt, ret_error));
+    RETURN_IF_ERROR(import_leases(history->leases, history->import, ret_error));
     return check_unchanged(s, ret_error);
 }
 
 enum status etcd_snapshot_read(struct etcd_snapshot *s, const char *label, struct mvcc_import *import, struct etcd_contents *contents,
                                struct error *ret_error)
 {
+    CLEANUP(leases_fini) struct leases leases = {0};
+    struct etcd_history history = {.import = import, .leases = &leases, .progress = s->progress, .label = label};
     struct error why;
-    enum status st = read_buckets(s, label, import, contents, &why);
+    enum status st;
 
+    leases_init(&leases, rng_seed_from_system());
+    s->bolt.bytes_read = 0;
+    st = read_buckets(s, &history, contents, &why);
+    /* Also after a failure, because snapshot save keeps a snapshot that only etcd can restore. */
+    contents->revision = history.revision;
+    contents->key_count = history.key_count;
+    contents->records_bytes = history.records_bytes;
+    contents->lease_count = leases_count(&leases);
+    leases_encode_summary(&leases, &contents->lease_summary);
     return explain(s, st, &why, ret_error);
 }
 
