@@ -2,7 +2,7 @@
 /*
  * The table of all problems that a cluster report can have (doc/design/health.md). Pure.
  *
- * Each row needs a heading in doc/guide/status.md and a case in tests/ui/print_problems.c.
+ * Each row needs a heading in doc/reference/status.md and a case in tests/ui/print_problems.c.
  */
 #ifndef PROTO_PROBLEMS_H
 #define PROTO_PROBLEMS_H
