@@ -8,8 +8,8 @@ import json
 import deployments
 import programs
 import pytest
-from deployments import DAY, MOUNT_ONLY, POWER_OFF, WAKE, check_one_new_ca, read, renew_all, set_up
-from walkthrough import install, refusal, stored, voters, wait_for
+from deployments import DAY, MOUNT_ONLY, POWER_OFF, WAKE, certificate, check_one_new_ca, read, renew_all, set_up
+from walkthrough import install, on_first_member, refusal, stored, voters, wait_for
 
 calendar = deployments.calendar  # a fixture
 
@@ -223,6 +223,24 @@ def test_a_renewal_on_a_full_disk_keeps_the_certificate_and_shows_in_the_status(
     wait_for(a, "raftctl status | grep raftfs-renew")
     b.run(f"rm /etc/raftfs/filler\n{WAKE}")
     wait_for(a, "! raftctl status | grep raftfs-renew")
+
+
+@pytest.mark.full
+def test_a_full_store_renews_a_member_but_not_a_former_one(machines):
+    machines["a"].run("mkdir /var/lib/raftd\nmount -t tmpfs -o size=256m,mode=700 disk /var/lib/raftd")
+    a, b = set_up(machines, b="10.0.0.2 --replica")
+    b.run(POWER_OFF)
+    a.run("fallocate -l $(($(df -B1 --output=avail /var/lib/raftd | tail -n 1) - 1000000)) /var/lib/raftd/filler")
+    wait_for(a, "(raftctl put /app/limit 11 2>&1 || true) | grep space")
+    for days in 20, 10:  # after the first renewal, each request needs a change of the record
+        before = certificate(b)
+        assert "space" in refusal(b, f"raftctl renew --days {days}")
+        assert certificate(b) != before
+
+    on_first_member(a, "etcdctl member remove $(etcdctl member list | grep ', b,' | cut -d, -f1)")  # does not withdraw the keys
+    before = certificate(b)
+    assert "space" in refusal(b, "raftctl renew")
+    assert certificate(b) == before
 
 
 @pytest.mark.full

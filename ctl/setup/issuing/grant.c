@@ -337,8 +337,7 @@ static enum status check_superseded(const struct grant *g, const Raftfs__Machine
     return ST_OK;
 }
 
-/* The record has the certificates that the machine has presented, so a machine that cannot store new ones becomes overdue. */
-static enum status accept_report(struct grant *g, struct error *ret_error)
+static enum status authorize_renewal(struct grant *g, struct error *ret_error)
 {
     const Raftfs__MachineRecord *record = NULL;
 
@@ -348,14 +347,16 @@ static enum status accept_report(struct grant *g, struct error *ret_error)
     RETURN_IF_ERROR(check_superseded(g, record, ret_error));
     if (g->terms.role == ROLE_MOUNT_ONLY) /* a member needs its certificates even if its mount has no user */
         RETURN_IF_ERROR(check_user(g, ret_error));
-    RETURN_IF_ERROR(check_membership(g, ret_error));
-    return commit_record(g, false, ret_error);
+    return check_membership(g, ret_error);
 }
 
+/* The record has the certificates that the machine has presented, so a machine that cannot store new ones becomes overdue. */
 static enum status grant_renewal(struct grant *g, struct error *ret_error)
 {
-    enum status st = accept_report(g, ret_error);
+    enum status st;
 
+    RETURN_IF_ERROR(authorize_renewal(g, ret_error));
+    st = commit_record(g, false, ret_error);
     /* A full store must not keep a machine's files outdated. The next report shows the error. */
     if (st == ST_NO_SPACE && (needs_certificates(g) || has_outdated_trust(g)))
         st = ST_OK;
