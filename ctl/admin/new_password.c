@@ -8,15 +8,9 @@
 
 #include "common/cleanup.h"
 #include "common/text_file.h"
+#include "ctl/client/secret.h"
 
 #define INPUT_BYTES_MAX 4096u
-
-void new_password_wipe(struct buf *password)
-{
-    if (password->data)
-        explicit_bzero(password->data, password->cap);
-    buf_fini(password);
-}
 
 static enum status prompt(struct buf *ret_password, struct error *ret_error)
 {
@@ -45,7 +39,7 @@ static enum status read_line(FILE *input, const char *name, struct buf *ret_pass
     if (st == ST_OK && text_next_raw_line(&(struct text_lines){.rest = buf_slice(&text)}, &line))
         buf_append_slice(ret_password, slice_trim(line));
     explicit_bzero(bytes, sizeof bytes);
-    new_password_wipe(&text);
+    secret_fini(&text);
     return st;
 }
 

@@ -8,9 +8,8 @@
 
 /*
  * Reads the first line of `file` or, if that is empty, of standard input, without the blanks around it. On a terminal it prompts twice.
- * Rejects an empty password. Call new_password_wipe even after a failure.
+ * Rejects an empty password. Call secret_fini even after a failure.
  */
 enum status new_password_read(const char *file, struct buf *ret_password, struct error *ret_error) MUST_CHECK;
-void new_password_wipe(struct buf *password);
 
 #endif

@@ -9,6 +9,7 @@
 #include "ctl/admin/runner.h"
 #include "ctl/admin/users.h"
 #include "ctl/client/rpc.h"
+#include "ctl/client/secret.h"
 #include "ctl/tree/path.h"
 #include "fskeys/ns.h"
 #include "fskeys/request.h"
@@ -68,7 +69,7 @@ static enum status add_user(struct command_call *call, struct error *ret_error)
     const struct admin_args *a = call->conf;
     struct user_spec spec = {.name = a->words[0], .is_read_only = a->is_read_only, .is_admin = a->is_admin};
     CLEANUP(buf_fini) struct buf prefix = {0};
-    CLEANUP(new_password_wipe) struct buf password = {0};
+    CLEANUP(secret_fini) struct buf password = {0};
     bool exists = false;
 
     RETURN_IF_ERROR(check_add(a, ret_error));
@@ -110,7 +111,7 @@ static enum status grant_user(struct command_call *call, struct error *ret_error
 static enum status change_password(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
-    CLEANUP(new_password_wipe) struct buf password = {0};
+    CLEANUP(secret_fini) struct buf password = {0};
 
     RETURN_IF_ERROR(new_password_read(a->password_file, &password, ret_error));
     loop_run_once(call->client->loop, 0); /* typing may have taken long, and timeouts start from the loop's time */

@@ -4,6 +4,7 @@
 #include "common/cleanup.h"
 #include "common/options.h"
 #include "ctl/client/rpc.h"
+#include "ctl/client/secret.h"
 #include "ctl/rollout/hosts/report.h"
 #include "fskeys/ns.h"
 #include "proto/wire.h"
@@ -14,13 +15,12 @@
 static enum status send_names(struct client *c, enum rpc_method method, const char *first, const char *second, enum status tolerated,
                               struct error *ret_error)
 {
-    CLEANUP(buf_fini) struct buf request = {0};
+    CLEANUP(secret_fini) struct buf request = {0}; /* `second` may be a password */
     enum status st;
 
     wire_text(&request, 1, first);
     wire_text(&request, 2, second);
     st = rpc_send(c, method, buf_slice(&request), ret_error);
-    explicit_bzero(request.data, request.cap); /* `second` may be a password */
     return st == tolerated ? ST_OK : st;
 }
 

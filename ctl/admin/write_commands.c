@@ -16,7 +16,6 @@
 #include "proto/directory_ranges.h"
 
 #define READ_BYTES 65536u
-#define NO_END slice_of(NULL, 0)
 
 struct change {
     const struct admin_args *args;

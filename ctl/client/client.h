@@ -45,6 +45,8 @@ bool client_await_connection(struct client *c, int64_t timeout_ns);
 void client_follow_members(struct client *c);
 /* Returns whether the client has no connection, and a member has refused this machine's own certificate as that of a removed machine. */
 bool client_is_withdrawn(const struct client *c);
+/* Appends the name of the client's user. Appends nothing if that is unknown, as with --token, which raftctl does not decode. */
+void client_append_user(const struct client *c, struct buf *out);
 
 /* Returns the timeout of a request or a wait that starts at start_ns. */
 struct grpc_timeout client_timeout(const struct client *c, int64_t start_ns);

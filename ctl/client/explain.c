@@ -14,8 +14,7 @@ static enum status set_advice(const struct url *url, enum status st, struct advi
     return error_set(ret_error, st, "%s: %s%s%s", endpoint, buf_text(&a->cause), buf_len(&a->remedy) ? "; " : "", buf_text(&a->remedy));
 }
 
-/* The name stays empty for a token, which raftctl does not decode. */
-static void append_user(const struct client *c, struct buf *out)
+void client_append_user(const struct client *c, struct buf *out)
 {
     if (c->user.len)
         buf_append_slice(out, c->user);
@@ -28,7 +27,7 @@ enum status client_explain_denial(const struct client *c, enum advice_permission
     CLEANUP(advice_fini) struct advice a = {0};
     CLEANUP(buf_fini) struct buf user = {0};
 
-    append_user(c, &user);
+    client_append_user(c, &user);
     if (key.len) {
         advice_for_denial(&a, buf_slice(&user), permission, key);
     } else {

@@ -7,12 +7,13 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "ctl/client/secret.h"
 #include "proto/rpc.pb-c.h"
 #include "proto/wire.h"
 
 static enum status authenticate(struct client *c, struct slice name, struct slice password, struct error *ret_error)
 {
-    CLEANUP(buf_fini) struct buf request = {0}, response = {0};
+    CLEANUP(secret_fini) struct buf request = {0}, response = {0};
     Etcdserverpb__AuthenticateResponse *r;
     enum status st;
 
@@ -21,7 +22,6 @@ static enum status authenticate(struct client *c, struct slice name, struct slic
     wire_bytes(&request, 2, password);
     grpc_channel_set_token(c->channel, slice_of(NULL, 0));
     st = client_call_voter(c, rpc_methods[RPC_AUTHENTICATE].path, buf_slice(&request), &response, ret_error);
-    explicit_bzero(request.data, request.cap);
     if (st == ST_AUTH_NOT_ENABLED) /* no token is needed */
         return ST_OK;
     RETURN_IF_ERROR(st);

@@ -7,6 +7,7 @@
 #include "proto/fields.h"
 #include "proto/rpc.pb-c.h"
 
+#define NO_END slice_of(NULL, 0) /* as the end of a range: only its first key */
 #define RPC_NEEDS_ROOT_TEXT "permission denied: this needs the root role; log in as an administrator (--user, or --cert)"
 
 /* ret_response is the address of a pointer to the method's response, which is allocated from the arena. */

@@ -7,7 +7,6 @@
 #include "ctl/sign/digests.h"
 #include "ctl/tree/path.h"
 
-#define NO_END slice_of(NULL, 0)
 #define REJECTED ST_BAD_ARGUMENT
 
 /* ---- messages ---- */

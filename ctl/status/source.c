@@ -5,6 +5,7 @@
 
 #include "common/cleanup.h"
 #include "ctl/client/rpc.h"
+#include "ctl/client/secret.h"
 #include "ctl/status/limited.h"
 #include "fskeys/request.h"
 #include "proto/fields.h"
@@ -52,7 +53,7 @@ static enum status open_without_quorum(struct report_source *s, struct error *re
 
 static enum status call_report(struct report_source *s, struct arena *a, Raftfs__ClusterReport **ret_report, struct error *ret_error)
 {
-    struct buf request = {0};
+    CLEANUP(secret_fini) struct buf request = {0};
     Raftfs__ClusterReport *report = NULL;
     enum status st;
 
@@ -62,9 +63,6 @@ static enum status call_report(struct report_source *s, struct arena *a, Raftfs_
         wire_bytes(&request, 2, s->client.password);
     }
     st = rpc_call(&s->client, RPC_REPORT, buf_slice(&request), a, &report, ret_error);
-    if (request.data)
-        explicit_bzero(request.data, request.cap);
-    buf_fini(&request);
     if (st == ST_PERMISSION_DENIED) /* every user may get the report */
         error_set(ret_error, st, "permission denied: the name in the certificate is not a user; create it with raftctl user add");
     if (report && !*report->overall_health) /* releases up to 0.6.0 count on voters that cannot store */

@@ -121,7 +121,7 @@ static enum status add_directory(struct survey *s, struct client *c, const struc
     st = has_missing ? listing_read(&l, c, f->hosts[first].prefix, 0, ret_error) : ST_OK;
     is_listed = has_missing && st == ST_OK;
     host_tally_init(&tally, &s->arena, f->hosts[first].prefix, is_listed ? &l.version : NULL);
-    tally.is_deleted = is_listed && l.first_file == l.keys.count;
+    tally.is_deleted = is_listed && !listing_has_files(&l);
     for (size_t i = first; i < end; i++)
         host_tally_add(&tally, f->hosts[i].name, &f->hosts[i].report, f->hosts[i].is_alive, false);
     s->directories = field_grow(&s->arena, s->directories, s->count);

@@ -13,7 +13,6 @@
 
 #define TXN_PARTS_CEILING (3 * (size_t)TXN_OPS_CEILING) /* the most conditions and operations that any member accepts */
 #define NESTING_PARTS 3                                 /* a nested transaction and two writes */
-#define NO_END slice_of(NULL, 0)
 
 void changes_init(struct changes *ch, struct slice directory, bool is_dry_run)
 {

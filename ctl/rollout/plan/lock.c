@@ -8,8 +8,6 @@
 #include "ctl/tree/path.h"
 #include "proto/json_fields.h"
 
-#define NO_END slice_of(NULL, 0)
-
 static enum status put_lock(const struct lease_keeper *lease, struct client *c, struct slice key, const struct plan *owner, bool takes_over,
                             struct error *ret_error)
 {

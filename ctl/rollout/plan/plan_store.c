@@ -7,8 +7,6 @@
 #include "ctl/rollout/plan/candidate.h"
 #include "ctl/tree/path.h"
 
-#define NO_END slice_of(NULL, 0)
-
 static enum status read_part(struct key_set *k, struct client *c, struct slice prefix, enum plan_part part, const Mvccpb__KeyValue **ret_kv,
                              struct error *ret_error)
 {

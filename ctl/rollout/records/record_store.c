@@ -18,7 +18,6 @@
 #include "proto/pending.h"
 #include "proto/wire.h"
 
-#define NONE slice_of(NULL, 0)
 #define ATTEMPTS_MAX 16 /* after conflicts with other writers of the records */
 
 struct record record_begin(enum record_action action)
@@ -50,7 +49,7 @@ static enum status read_key(struct records *rs, struct client *c, struct slice k
 
     rs->keys.has_authors = needs_value;
     rs->keys.is_keys_only = !needs_value;
-    RETURN_IF_ERROR(key_set_read(&rs->keys, c, key, NONE, ret_error));
+    RETURN_IF_ERROR(key_set_read(&rs->keys, c, key, NO_END, ret_error));
     *ret_kv = rs->keys.count > count ? rs->keys.list[count] : NULL;
     return ST_OK;
 }
@@ -83,7 +82,7 @@ static enum status settle_deadline(struct records *rs, struct record *r, struct 
     RETURN_IF_ERROR(listing_read_since(&l, c, rs->prefix, r->rev, rs->keys.rev, ret_error));
     if (listing_has_write(&l, r->rev))
         return ST_OK;
-    records_end(rs, r, RECORD_ROLLED_BACK, NONE, slice_of_text("it was not confirmed in time"));
+    records_end(rs, r, RECORD_ROLLED_BACK, slice_of(NULL, 0), slice_of_text("it was not confirmed in time"));
     records_return(rs, r->before_rev, l.version.changed_rev > r->rev ? l.version.changed_rev : rs->keys.rev);
     return ST_OK;
 }
@@ -171,7 +170,7 @@ void records_require_unchanged(struct slice prefix, int64_t rev, struct changes 
     CLEANUP(buf_fini) struct buf key = {0};
 
     plan_key(prefix, PART_RECORDS, &key);
-    step_list_if_unchanged(&ch->head, buf_slice(&key), NONE, rev, 0);
+    step_list_if_unchanged(&ch->head, buf_slice(&key), NO_END, rev, 0);
 }
 
 static enum status check_successor(const struct successor_query *q, struct client *c, struct slice directory, int64_t *ret_rev,
@@ -223,7 +222,7 @@ static bool was_written_at(struct client *c, struct slice key, int64_t rev)
 
     key_set_init(&k);
     k.rev = rev;
-    return key_set_read(&k, c, key, NONE, &ignored) != ST_OK || (k.count && k.list[0]->mod_revision == rev);
+    return key_set_read(&k, c, key, NO_END, &ignored) != ST_OK || (k.count && k.list[0]->mod_revision == rev);
 }
 
 enum status records_follow_commit(struct client *c, struct slice prefix, int64_t rev, bool *ret_follows, struct error *ret_error)
@@ -306,7 +305,7 @@ static int64_t find_own_put(const struct attempt *a, struct client *c)
     int64_t rev = 0;
 
     key_set_init(&k);
-    if (key_set_read(&k, c, a->put.key, NONE, &ignored) == ST_OK && k.count && k.list[0]->lease == a->put.lease &&
+    if (key_set_read(&k, c, a->put.key, NO_END, &ignored) == ST_OK && k.count && k.list[0]->lease == a->put.lease &&
         slice_equal(value_of(k.list[0]), a->put.value))
         rev = k.list[0]->mod_revision;
     return rev;
@@ -472,7 +471,7 @@ enum status records_plan_removal(struct key_set *records, struct client *c, stru
     records->rev = staged.rev;
     for (size_t i = 0; st == ST_OK && i < staged.count; i++)
         if (staging_is_records(key_of(staged.list[i])))
-            st = key_set_read(records, c, key_of(staged.list[i]), NONE, ret_error);
+            st = key_set_read(records, c, key_of(staged.list[i]), NO_END, ret_error);
     if (records->count && records->count == staged.count)
         add_deletion(prefix, staged.rev, txn);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
@@ -484,7 +483,7 @@ static enum status revoke_unless_used(struct client *c, const Mvccpb__KeyValue *
     CLEANUP(key_set_fini) struct key_set k = {0};
 
     key_set_init(&k);
-    RETURN_IF_ERROR(key_set_read(&k, c, key_of(old), NONE, ret_error));
+    RETURN_IF_ERROR(key_set_read(&k, c, key_of(old), NO_END, ret_error));
     if (k.count && k.list[0]->mod_revision >= rev && k.list[0]->lease == old->lease)
         return ST_OK;
     return revoke_lease(c, old->lease, ret_error);

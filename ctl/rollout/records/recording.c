@@ -3,8 +3,6 @@
 
 #include "common/cleanup.h"
 
-#define NONE slice_of(NULL, 0)
-
 static bool is_open(const struct record *r)
 {
     return r && (r->outcome == RECORD_RUNNING || r->outcome == RECORD_ABANDONED);
@@ -18,7 +16,7 @@ bool recording_abort(struct records *rs, struct record *r)
         return false;
     buf_append_text(&reason, "it was aborted by ");
     buf_append_slice(&reason, record_begin(ACTION_UNDO).by);
-    records_end(rs, r, RECORD_ABORTED, NONE, buf_slice(&reason));
+    records_end(rs, r, RECORD_ABORTED, slice_of(NULL, 0), buf_slice(&reason));
     return true;
 }
 

@@ -14,7 +14,6 @@
 #define ROSTER_FIRST_CHUNK 0x80000000u /* above the chunks of the candidate */
 #define ROSTER_CHUNKS_MAX 1024
 #define PROMOTION_ATTEMPTS_MAX 8
-#define NO_END slice_of(NULL, 0)
 
 /* ---- transactions ---- */
 

@@ -208,7 +208,7 @@ static enum status list_path(const struct waiter *w, struct key_set *keys, struc
     keys->is_keys_only = true;
     RETURN_IF_ERROR(listing_read_prefix(keys, w->client, prefix, ret_error));
     if (!keys->count && prefix.len > 1)
-        RETURN_IF_ERROR(key_set_read(keys, w->client, slice_of(prefix.data, prefix.len - 1), slice_of(NULL, 0), ret_error));
+        RETURN_IF_ERROR(key_set_read(keys, w->client, prefix_without_slash(prefix), NO_END, ret_error));
     return ST_OK;
 }
 

@@ -313,7 +313,7 @@ static void log_rejection(struct follower *f)
 
     if (!candidate_of(f)) {
         buf_append_text(&advice, " advice=\"if an edit is the cause, run raftctl undo ");
-        key_to_shell_path(slice_of(prefix.data, prefix.len - (prefix.len > 1)), &advice);
+        key_to_shell_path(prefix_without_slash(prefix), &advice);
         buf_append_text(&advice, " --edits\"");
     }
     log_warning("sync.rejected", "revision not applied; fix the cause, or publish another revision=%" PRId64 " dir=\"%s\" why=\"%s\"%s",

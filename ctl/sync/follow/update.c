@@ -111,7 +111,7 @@ static enum status select_file(struct updater *u, struct manifest *plan, struct 
 static enum status plan_and_verify(struct updater *u, const struct listing *l, int64_t lease, bool is_check_only, struct build *b,
                                    struct error *ret_error)
 {
-    if (l->first_file >= l->keys.count)
+    if (!listing_has_files(l))
         return reject_absent(u->mirror, ret_error);
     RETURN_IF_ERROR(manifest_plan(b->plan, l, update_prefix(u), ret_error));
     b->plan->prefix = u->mirror->options.prefix;

@@ -4,6 +4,7 @@
 
 #include "common/cleanup.h"
 #include "ctl/sync/state/mirror_internal.h"
+#include "ctl/tree/path.h"
 
 struct claim_search {
     struct mirror *mirror;
@@ -44,7 +45,7 @@ static bool search_claim(void *arg, int dir_fd, const char *name)
         const struct manifest_entry *theirs = &other.entries[i], *ours = manifest_find(c->plan, theirs->path);
         if (ours && !(S_ISDIR(ours->mode) && S_ISDIR(theirs->mode)) && !manifest_find(&c->mirror->current, ours->path)) {
             buf_append_text(c->path, ours->path);
-            buf_append(c->prefix, other.prefix.data, other.prefix.len - (other.prefix.len > 1));
+            buf_append_slice(c->prefix, prefix_without_slash(other.prefix));
             buf_printf(c->manifest, "%s/%s/" MIRROR_MANIFEST, c->place, name);
         }
     }

@@ -9,13 +9,11 @@
 #include "common/limits.h"
 #include "ctl/sync/disk/boot_id.h"
 #include "fskeys/request.h"
-#include "net/tls/context.h"
 #include "net/tls/digest.h"
 
 #define ALIAS_STEM_MAX 248 /* with the suffix, the longest name */
 #define ALIAS_DIGITS 6
 #define USER_BYTES_MAX 128 /* in a name */
-#define NO_END slice_of(NULL, 0)
 
 static void give_up_name(struct reporter *r)
 {
@@ -117,21 +115,12 @@ int64_t reporter_foreign_rev(const struct reporter *r)
     return r->claim_rev ? r->claim_rev : INT64_MAX;
 }
 
-/* Appends nothing if the user is unknown, as with --token. */
-static void append_user(const struct client *c, struct buf *out)
-{
-    if (c->user.len)
-        buf_append_slice(out, c->user);
-    else if (c->tls && !*c->conf->token)
-        tls_context_get_name(c->tls, out);
-}
-
 static void append_user_name(const struct reporter *r, struct buf *out)
 {
     CLEANUP(buf_fini) struct buf user = {0};
     size_t len, room;
 
-    append_user(r->client, &user);
+    client_append_user(r->client, &user);
     len = buf_len(&user) < USER_BYTES_MAX ? buf_len(&user) : USER_BYTES_MAX;
     room = NAME_BYTES_MAX - 1 - len;
     buf_append(out, r->host.data, r->host.len < room ? r->host.len : room);
@@ -152,7 +141,7 @@ static bool is_of_other_user(const struct reporter *r, const Mvccpb__KeyValue *a
 
     if (!alive || is_own(r, alive) || !user_of(alive).len)
         return false;
-    append_user(r->client, &user);
+    client_append_user(r->client, &user);
     len = buf_len(&user) < AUTHOR_NAME_BYTES_MAX ? buf_len(&user) : AUTHOR_NAME_BYTES_MAX;
     return len && !slice_equal(user_of(alive), slice_of(buf_text(&user), len));
 }

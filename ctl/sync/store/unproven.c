@@ -11,8 +11,6 @@
 #include "fskeys/reserved_ranges.h"
 #include "proto/pending.h"
 
-#define NO_END slice_of(NULL, 0)
-
 void unproven_fini(struct unproven *u)
 {
     buf_fini(&u->ticket.key);
