@@ -17,7 +17,6 @@
 #define PAGE_KEYS 10000
 #define RETRY_NS (NS_PER_S / 2)
 
-/* The key ranges of a scan, in its order. */
 struct rescan {
     struct fs *fs;
     struct key_index *index;
