@@ -106,17 +106,22 @@ static bool is_second(const struct open_retries *s, const struct open_retry *r)
 
     if (!last || last->key_hash != r->key_hash)
         return false;
-    return last->call == RETRIED_OPEN || (last->call == RETRIED_WALK && last->ino == r->ino);
+    if (last->call == RETRIED_OPEN)
+        return last->may_read || last->ino == r->ino;
+    return last->call == RETRIED_WALK && last->ino == r->ino;
 }
 
 void open_retries_add_call(struct open_retries *s, enum retried_call call, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
 {
     struct open_retry r = retry_of(call, key, pid, ino, now_ns);
+    unsigned limit;
 
     r.may_read = call == RETRIED_WALK && !is_second(s, &r);
+    /* A reader needs an entry whenever its retry could be diverted. Other calls leave space for diversions. */
+    limit = r.may_read ? OPEN_RETRIES_MAX / 2 : OPEN_RETRIES_MAX / 4;
     if (pid && call == RETRIED_SETATTR)
         add_or_evict(s, &r);
-    else if (!pid || !add_retry(s, &r, OPEN_RETRIES_MAX / 4, now_ns)) /* many failing calls must leave space for diversions */
+    else if (!pid || !add_retry(s, &r, limit, now_ns))
         s->unlisted_until_ns = r.until_ns;
 }
 
@@ -177,7 +182,7 @@ bool open_retries_is_used(const struct open_retries *s, struct slice key, int32_
 
     if (!r || !r->may_read || now_ns - r->at_ns >= DIVERTED_RETRY_NS)
         return false;
-    return r->ino == ino || r->has_passed_link || is_at_or_below(key, r);
+    return r->call == RETRIED_OPEN || r->ino == ino || r->has_passed_link || is_at_or_below(key, r);
 }
 
 bool open_retries_is_diverted(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)

@@ -60,7 +60,8 @@ enum change_how sharing_change(bool cached, bool only_grows);
  * admitted.
  *
  * A request does not say which system call it is for, or whether it is a retry. An open for reading counts as one if the thread's last
- * ESTALE may have gone to such an open, and the new path walk can have led from the rejected path to this file.
+ * ESTALE may have gone to such an open, and the new path walk can have led from the rejected path to this file. The retry of a
+ * rejected OPEN request can reach any file, because a symbolic link outside the mount may have changed.
  *
  * Callers from another PID namespace (raftfs in a container, its mount used outside) all have pid 0. They count as one caller, whose
  * entry remains until it expires.

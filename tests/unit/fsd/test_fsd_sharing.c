@@ -293,6 +293,40 @@ static void many_failing_calls_leave_space_for_diversions(void **state)
     assert_true(open_retries_divert(&s, key, INT32_MAX, 100, 0));
 }
 
+static void the_retry_of_an_open_can_reach_another_file(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/k");
+
+    (void)state;
+    assert_true(open_retries_divert(&s, key, 7, 100, 0));
+    assert_true(open_retries_is_used(&s, slice_of_text("/other"), 7, 101, 0));
+}
+
+static void an_open_that_has_ended_leaves_the_next_one_its_retry(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/k");
+
+    (void)state;
+    open_retries_add(&s, key, 7, 100, false, 0);
+    open_retries_end_walk(&s, 7);
+    open_retries_add_call(&s, RETRIED_WALK, key, 7, 101, 0);
+    assert_true(open_retries_is_used(&s, key, 7, 102, 0));
+}
+
+static void a_crowded_table_diverts_no_retry(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/k");
+
+    (void)state;
+    for (int32_t pid = 1; pid <= (int32_t)OPEN_RETRIES_MAX; pid++) {
+        open_retries_add_call(&s, RETRIED_WALK, key, pid, 100, 0);
+        assert_true(open_retries_is_used(&s, key, pid, 101, 0) || !open_retries_divert(&s, key, pid, 101, 0));
+    }
+}
+
 static void attempts_are_classified_by_inode_and_pid(void **state)
 {
     (void)state;
@@ -406,6 +440,9 @@ int main(void)
         cmocka_unit_test(a_retry_ends_at_a_missing_name_or_a_second_estale),
         cmocka_unit_test(other_calls_leave_an_open_its_retry),
         cmocka_unit_test(many_failing_calls_leave_space_for_diversions),
+        cmocka_unit_test(the_retry_of_an_open_can_reach_another_file),
+        cmocka_unit_test(an_open_that_has_ended_leaves_the_next_one_its_retry),
+        cmocka_unit_test(a_crowded_table_diverts_no_retry),
         cmocka_unit_test(attempts_are_classified_by_inode_and_pid),
         cmocka_unit_test(only_the_first_attempt_is_retried),
         cmocka_unit_test(the_second_attempt_gets_the_current_file),
