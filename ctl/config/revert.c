@@ -192,11 +192,12 @@ static enum status add_notes(struct reverter *r, struct changes *ch, struct erro
 {
     const struct note note = {.message = slice_of_text(r->q->message), .revert_of = r->q->rev + r->q->is_to};
     bool vanishes = deletes_own_stamp(ch);
-    enum status st;
+    enum status st = ST_OK;
 
     fleet_fini(&r->fleet);
     r->fleet = (struct fleet){0};
-    st = r->is_confined ? ST_OK : fleet_read(&r->fleet, r->client, ch->directory, vanishes ? FLEET_ALL : FLEET_BELOW, ret_error);
+    if (!r->is_confined)
+        st = fleet_read(&r->fleet, r->client, ch->directory, vanishes ? FLEET_ALL : FLEET_BELOW, ret_error);
     if (st == ST_OK)
         host_notes_add(&r->fleet, &note, ch);
     if (note.message.len || (!r->is_confined && (r->fleet.count || !vanishes)))
