@@ -95,7 +95,7 @@ def main() -> None:
         servers.wait_version_raised(cluster)
         url = cluster.leader().client_url
         if options.round_trip_ms:
-            url = stack.enter_context(latency.relay(url, options.round_trip_ms / 1000))
+            url = stack.enter_context(latency.DelayingRelay(cluster.leader().client_port, options.round_trip_ms / 1000)).url
         systems = {
             name: functools.partial(mounts.Mount, os.path.expanduser(program), url, name.split("+")[1:])
             for name, program in pairs(options.programs)
