@@ -111,12 +111,27 @@ static bool is_second(const struct open_retries *s, const struct open_retry *r)
     return last->call == RETRIED_WALK && last->ino == r->ino;
 }
 
+/* Notes a walk in the thread's unexpired entry for an open, which the open at the end of the walk needs. Returns false without one. */
+static bool merge_into_open(struct open_retries *s, const struct open_retry *walk)
+{
+    for (struct open_retry *r = s->entries; r < s->entries + s->count; r++) {
+        if (r->pid != walk->pid || r->call != RETRIED_OPEN || r->is_diverted || walk->at_ns >= r->until_ns)
+            continue;
+        r->at_ns = walk->at_ns;
+        r->may_read = walk->may_read;
+        return true;
+    }
+    return false;
+}
+
 void open_retries_add_call(struct open_retries *s, enum retried_call call, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
 {
     struct open_retry r = retry_of(call, key, pid, ino, now_ns);
     unsigned limit;
 
     r.may_read = call == RETRIED_WALK && !is_second(s, &r);
+    if (pid && call == RETRIED_WALK && merge_into_open(s, &r))
+        return;
     /* A reader needs an entry whenever its retry could be diverted. Other calls leave space for diversions. */
     limit = r.may_read ? OPEN_RETRIES_MAX / 2 : OPEN_RETRIES_MAX / 4;
     if (pid && call == RETRIED_SETATTR)

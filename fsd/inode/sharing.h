@@ -78,7 +78,7 @@ enum retried_call {
     RETRIED_OTHER,
 };
 
-/* Has at most one entry for each thread, which is its last ESTALE, and one for each key that pid 0 opens. */
+/* Has at most one entry for each thread, and one for each key that pid 0 opens. */
 struct open_retries {
     unsigned count;
     int64_t unlisted_until_ns; /* a retry without an entry is expected until then */

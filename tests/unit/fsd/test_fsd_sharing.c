@@ -327,6 +327,19 @@ static void a_crowded_table_diverts_no_retry(void **state)
     }
 }
 
+static void a_rejected_walk_keeps_the_entry_of_an_open(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/d/f");
+
+    (void)state;
+    open_retries_add(&s, key, 7, 100, true, 0);
+    open_retries_add_call(&s, RETRIED_WALK, slice_of_text("/d/"), 7, 1, 1);
+    assert_int_equal(open_retries_find(&s, key, 7, 1), 100);
+    assert_true(open_retries_pending(&s, key, 1));
+    assert_int_equal(open_retries_find(&s, key, 7, OPEN_RETRY_NS), 0);
+}
+
 static void attempts_are_classified_by_inode_and_pid(void **state)
 {
     (void)state;
@@ -443,6 +456,7 @@ int main(void)
         cmocka_unit_test(the_retry_of_an_open_can_reach_another_file),
         cmocka_unit_test(an_open_that_has_ended_leaves_the_next_one_its_retry),
         cmocka_unit_test(a_crowded_table_diverts_no_retry),
+        cmocka_unit_test(a_rejected_walk_keeps_the_entry_of_an_open),
         cmocka_unit_test(attempts_are_classified_by_inode_and_pid),
         cmocka_unit_test(only_the_first_attempt_is_retried),
         cmocka_unit_test(the_second_attempt_gets_the_current_file),
