@@ -56,6 +56,7 @@ EXTRA_DIST += doc/guide/troubleshooting.md
 EXTRA_DIST += doc/guide/tutorial.md
 EXTRA_DIST += doc/guide/upgrading.md
 EXTRA_DIST += doc/guide/web-ui.md
+EXTRA_DIST += doc/images/benchmarks.png
 EXTRA_DIST += doc/images/web-ui.png
 EXTRA_DIST += doc/reference/events.md
 EXTRA_DIST += doc/reference/glossary.md
