@@ -137,7 +137,7 @@ def test_parsers_of_stored_values_return_the_expected_types_for_any_input(apply)
     numbers, texts = "id revision before undone lease", "by user message commit host error action outcome"
     record = dict.fromkeys(f"{numbers} time confirm new".split(), 3) | dict.fromkeys(texts.split(), "a")
     check("ledger", "line => m.ledgerOf({value: `${line}\\n${line}`, revision: 9n}).entries[0]", record,
-          bigint=numbers, string=texts, number="time confirm")  # fmt: skip
+          bigint=numbers, string=texts, number="time confirm", boolean="acceptsEdits")  # fmt: skip
     check("records", "value => { try { return m.writesOf(value)[0] } catch {} }", field(1, field(2, field(1, "/a") + field(2, "b"))),
           string="key value", boolean="isDeleted")  # fmt: skip
 
