@@ -243,6 +243,7 @@ def test_an_earlier_estale_does_not_make_two_readers_share_pages(store, mount_on
     """The open that follows the failed call is not the kernel's retry, so it can get an inode of its own."""
     mount = mount_on(store.followers()[0], options)
     write(path := mount.at("f"), b"removed")
+    there.wait_idle()
     with open(path, "r+b") as removed, concurrent.futures.ThreadPoolExecutor(1) as other:
         os.unlink(there.at("f"))
         write(there.at("f"), value(2))
