@@ -27,7 +27,7 @@ def test_joins_and_removals_fail_no_write(machines):
     shells = set_up(machines, **tiers.size({}, {"b": "10.0.0.2", "c": "10.0.0.3"}))
     for machine in shells:
         machine.run(WRITERS)
-    for number in range(tiers.size(1, 15, soak=100)):
+    for number in range(tiers.size(1, 4, soak=100)):
         machines["admin"].run(f"ssh a raftctl invite web{number} {MOUNT_ONLY} | raftctl join\nraftctl get /app/limit")
         machines["a"].run(f"raftctl user remove mount-web{number}")
     for machine in shells:

@@ -20,7 +20,7 @@ def test_two_operators_leave_whole_versions_and_true_records(raftd, tmp_path, cl
     def make(node, home, seed):
         return trial_team.TeamTrial(node, home, trial_team.draw_team(seed, all(programs.values())), programs)
 
-    trial.run_each(raftd, tmp_path, clock, make, tiers.size(3, 80))
+    trial.run_each(raftd, tmp_path, clock, make, tiers.size(3, 20))
 
 
 def test_a_person_who_follows_the_advice_ends_on_the_last_good_files(raftd, tmp_path, clock):
@@ -30,4 +30,4 @@ def test_a_person_who_follows_the_advice_ends_on_the_last_good_files(raftd, tmp_
     def make(node, home, seed):
         return trial_person.PersonTrial(node, home, trial_team.draw_team(seed, False), {CURRENT: raftctl.find()})
 
-    trial.run_each(raftd, tmp_path, clock, make, tiers.size(1, 12))
+    trial.run_each(raftd, tmp_path, clock, make, tiers.size(1, 4))

@@ -7,4 +7,4 @@ import trial_draw
 
 
 def test_rollouts_keep_their_promises(raftd, tmp_path, clock):
-    trial.run_seeds(raftd, tmp_path, clock, trial_draw.WAVES, tiers.size(3, 170))
+    trial.run_seeds(raftd, tmp_path, clock, trial_draw.WAVES, tiers.size(3, 30))

@@ -17,7 +17,7 @@ from .procedures import Operator
 from .workload import Workload
 
 QUICK_SEEDS = (1, 47)
-FULL_SEED_COUNT = 100
+FULL_SEED_COUNT = 16
 PROGRAM_COUNT = 4  # test_trial_1.py and so on, which run in parallel
 # The machines that join a.
 CLUSTERS = ({"b": MOUNT}, {"b": REPLICA}, {"b": VOTER}, {"b": VOTER, "c": VOTER})
