@@ -151,6 +151,7 @@ def test_many_changed_files_take_few_requests_and_stay_cached(store, mount_on, k
     change_many(store, keys, b"old")
     with Gateway(store.leader().client_port) as gateway:
         mount = mount_on(None, source=gateway.url)
+        mount.wait_idle()
         assert all_have(mount, b"old")
         gateway.calls.clear()
         with paused(mount):
@@ -166,6 +167,7 @@ def test_a_mount_that_cannot_fetch_keeps_the_old_files_and_says_that_it_is_behin
     change_many(store, keys, b"old")
     with Gateway(store.leader().client_port) as gateway:
         mount = mount_on(None, source=gateway.url, clock=clock)
+        mount.wait_idle()
         assert all_have(mount, b"old") and read(mount.at(".status", "health")) == b"ok\n"
         with gateway.refusing("KV/Txn", 8, "etcdserver: too many requests"):
             change_many(store, keys, LARGE[:5000])
@@ -180,6 +182,7 @@ def test_fetched_values_outlast_the_connection(store, mount_on, keys):
     change_many(store, keys, b"old")
     with Gateway(store.leader().client_port) as gateway:
         mount = mount_on(None, source=gateway.url)
+        mount.wait_idle()
         assert all_have(mount, b"old")
         before = received(mount)
         gateway.lose_answer("KV/Txn", after=18)  # the last but one of the batches
