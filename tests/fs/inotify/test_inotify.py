@@ -436,6 +436,7 @@ CHANGES = {
 def test_a_read_only_mount_refuses_what_the_kernel_would(store, mount_on, there, options):
     sh("mkdir -p a/b .leases/held && echo 1 > a/b/f && echo 1 > .leases/held/keys/f", cwd=there.path)
     here = mount_on(store.leader(), options)
+    here.wait_idle()
     for directory in "a/b", ".linearizable/a/b", ".leases/held/keys":
         for name, change in CHANGES.items():
             with pytest.raises(OSError) as caught:

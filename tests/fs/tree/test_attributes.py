@@ -78,6 +78,7 @@ def test_copies_match_the_original(original, store, two, mount_on, copy, xattr_p
     wait_until("the other mount shows the same", lambda: tree(two[1].at("copy")) == want)
     assert tree(two[0].at(".linearizable", "copy")) == want
     later = mount_on(store.leader())
+    later.wait_idle()
     assert tree(later.at("copy")) == want
     back = xattr_path / "back"
     back.mkdir()
