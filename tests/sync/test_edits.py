@@ -19,6 +19,8 @@ from signatures import attempt
 from syncing import end_lease, fill, texts
 from waiting import wait_until
 
+OUT_OF_RANGE = 11
+
 
 @pytest.fixture
 def node(raftd, tmp_path, clock):
@@ -426,3 +428,19 @@ def test_the_job_that_waits_for_its_turn_is_named(node, publish, start, begin, t
     assert re.search(r"is waiting to roll out .*\(Next job\)", attempt(node, *words, "/app").stderr)
     wait_soaking(job)
     assert not attempt(node, *words, path).stderr
+
+
+def test_a_job_announces_its_wait_after_any_failed_read(node, publish, start, begin, tmp_path, clock):
+    publish({"limit": "1"})
+    host = start(node, "a")
+    wait_states(node, {"a": "applied"})
+    words = ["publish", fill(tmp_path / "next", {"limit": "3"}), "/app", "--wait", "--wait-timeout=1ms"]
+    with clock.slowed(), paused(host):
+        assert begin("publish", fill(tmp_path / "first", {"limit": "2"}), "/app", "--wait", "--wait-timeout=1h").stdout.readline()
+        for number in itertools.count():
+            with Gateway(node.client_port) as gateway:
+                gateway.refuse("KV/Range", OUT_OF_RANGE, text="etcdserver: mvcc: required revision has been compacted", after=number)
+                error = attempt(gateway.url, *words).stderr
+            assert "waiting for its turn" in error or "compacted" in error, (number, error)
+            if sum(call.endswith("KV/Range") for call in gateway.calls) <= number:
+                break

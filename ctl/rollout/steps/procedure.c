@@ -89,14 +89,12 @@ static enum status poll_turn(void *arg, struct poll *p, struct error *ret_error)
     struct turn *t = arg;
     struct rollout *r = t->rollout;
     bool had_waited = t->has_waited;
-    enum status st;
 
     if (outcome_is_interrupted(r, p))
         return ST_OK;
     p->pause_ns = SLOW_POLL_NS;
-    st = try_turn(t, ret_error);
+    RETURN_IF_ERROR(try_turn(t, ret_error));
     t->has_waited |= buf_len(&t->holder) > 0;
-    RETURN_IF_ERROR(st);
     p->is_done = !buf_len(&t->holder) || p->start_ns - r->since_ns > r->options->waves.answer_ns;
     if (buf_len(&t->holder) && !had_waited) {
         if (r->options->mode != ROLLOUT_CHECK)
