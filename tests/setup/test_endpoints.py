@@ -82,6 +82,7 @@ def site(machines):
     wait_for_endpoints(d, LOCAL, "10.0.0.1")
     d.run("env -u ETCDCTL_COMMAND_TIMEOUT raftctl sync /app /srv/app 2>sync.log &")
     wait_for(d, "grep -x 1 /srv/app/limit")
+    wait_for(machines["a"], "raftctl rollout /app --json | grep -w applied")
     wait_for_connections(d, LOCAL)
     return d
 
