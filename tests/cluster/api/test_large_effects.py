@@ -18,6 +18,7 @@ import raftctl
 import servers
 from h2c import field
 from memory_use import MIB, SMALL, gauge
+from rate_limits import PATIENT
 from waiting import wait_until
 
 VALUE = os.urandom(MIB)
@@ -297,7 +298,7 @@ def test_ranges_that_sort_share_the_memory(raftd, disk_path, method):
         with node.channel() as channel:
             return channel.call(method, by_value_without_values).count(b"/a/")
 
-    with cgroups.limited_cluster(raftd, 1, disk_path, 512 * MIB) as (node,), concurrent.futures.ThreadPoolExecutor(12) as clients:
+    with cgroups.limited_cluster(raftd, 1, disk_path, 512 * MIB, PATIENT) as (node,), concurrent.futures.ThreadPoolExecutor(12) as clients:
         with node.channel() as channel:
             fill(channel, 100)
         assert list(clients.map(count_keys, [node] * 12)) == [100] * 12
@@ -319,7 +320,7 @@ def test_a_client_that_does_not_read_gives_way_to_large_reads(raftd, tmp_path):
 @pytest.mark.full
 @pytest.mark.parametrize("name", [b"", os.urandom(2000).hex().encode()], ids=["short", "long"])
 def test_a_member_with_a_full_index_can_delete_all_keys(raftd, disk_path, name):
-    with cgroups.limited_cluster(raftd, 1, disk_path, 128 * MIB) as (node,):
+    with cgroups.limited_cluster(raftd, 1, disk_path, 128 * MIB, PATIENT) as (node,):
         with node.channel() as channel:
             with pytest.raises(h2c.CallFailed, match="the index of keys and leases"):
                 for i in itertools.count(step=128):
