@@ -21,7 +21,7 @@ MODES = {"exchange": [], "in-place": ["--in-place"], "file": [], "render": ['--r
 MODES["reuse"] = []  # an exchange that takes the unchanged file from previous/
 MODES["apart"] = ["--in-place"]  # with a state directory on another mount, so that each move is a copy
 MODES["image"] = []  # an exchange of a directory that overlayfs cannot rename
-STRIDE = tiers.size(23, 1)
+STRIDE = tiers.size(23, 11, soak=1)
 REPORT_STRIDE = 8
 HOST_NUMBERS = itertools.count()
 
@@ -83,10 +83,12 @@ def each_mode(*quick):
 
 
 def check_each_step(stores, library, tmp_path, mounts, request, mode, is_first, is_bad, fault):
-    """Injects the fault at each step in turn. The last good version must run afterwards."""
+    """Injects the fault at each step of this tier in turn. The last good version must run afterwards."""
     old_store, new_store = stores
     stride = STRIDE * (3 if mode in ("render", "apart", "image") else 1)  # most of their steps are those of another mode
-    for number in itertools.count(1 + sum(request.node.name.encode()) % STRIDE, stride):
+    if tiers.TIER == tiers.FULL and (mode, is_first, is_bad) == ("exchange", False, True):  # an update and its reversal
+        stride = 1
+    for number in itertools.count(1 + sum(request.node.name.encode()) % min(stride, STRIDE), stride):
         host = Host(tmp_path / "host", mode, is_first, is_bad, mounts)
         if mode == "reuse":
             once(new_store, host.target, "--force")
