@@ -30,7 +30,9 @@ clean-local:
 	rm -rf pycache released
 
 # scripts/check starts these first, so that none of them is left alone at the end: the longest of the full tier, then of the quick tier.
-longest_tests = tests/packages/test_debian.py tests/sync/test_faults_enospc.py tests/sync/test_faults_kill.py \
+longest_tests = tests/packages/test_debian.py tests/fs/tree/test_concurrent_workloads.py \
+	tests/cluster/server/test_memory_mix.py tests/fs/views/test_ways_of_reading.py tests/ui/test_histories.py \
+	tests/ui/test_publications.py tests/sync/test_faults_enospc.py tests/sync/test_faults_kill.py \
 	tests/fs/identity/test_identity.py tests/setup/test_access.py tests/setup/test_trial_1.py \
 	tests/setup/test_trial_2.py tests/setup/test_trial_3.py tests/setup/test_trial_4.py tests/sync/test_trial_wait.py \
 	tests/sync/test_trial_waves.py tests/sync/test_kills.py tests/setup/test_setup_commands.py tests/setup/test_certificates.py \

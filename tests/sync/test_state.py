@@ -199,7 +199,7 @@ def children(pid):
     ],
 )
 def test_a_release_that_was_killed_at_any_step_is_taken_over(node, publish, library, tmp_path, release, mode, render):
-    program, stride = programs.peer(f"raftctl-{release}"), tiers.size(17, 1)
+    program, stride = programs.peer(f"raftctl-{release}"), tiers.size(17, 5, soak=1)
     options = [*render, *MODES[mode]]
 
     def run(program, text, environment=None):

@@ -17,7 +17,7 @@ from tree.workloads import WORKLOADS, Run
 
 DESCRIBE = "find . -printf '%p %y %m\\n' | sort; find . -type f | sort | xargs -r md5sum"
 QUICK_SHARE = 16  # the quick tier runs one in so many rounds
-FULL_SHARE = 4
+FULL_SHARE = 8
 REVISIONS_PER_RESTART = 30
 ORIGINS = ["mkdir", "etcd client"]
 QUICK_RESTARTS = ["mkdir-lock", "flock"]
@@ -91,7 +91,7 @@ def test_during_a_rolling_restart(raftd, mount_on, tmp_path, name):
             mounted.callback(mount.close)
         run = prepare(name, mounts, tmp_path)
         with run.running(None):
-            for node in cluster.nodes * tiers.size(1, 3):
+            for node in cluster.nodes * tiers.size(1, 1, soak=3):
                 goal = kv.revision(node) + REVISIONS_PER_RESTART
                 wait_until("the workload makes progress", lambda node=node, goal=goal: kv.revision(node) >= goal)
                 node.stop()

@@ -18,7 +18,7 @@ import servers
 import tiers
 
 DAY = 24 * 3600
-ROUNDS = tiers.size(3, 300)  # of each day
+ROUNDS = tiers.size(3, 100, soak=300)  # of each day
 NAMES, NAME_BYTES = 3000, 240  # of each day: an ordinary week takes 40 percent of the index
 WEEKS = [1, 1, 4, 1]  # the load of each; in the busy one, seven days of history do not fit into the index
 COUNTERS = "index_visits", "record_reads"

@@ -22,7 +22,7 @@ class Workload(NamedTuple):
     setup: str
     writers: list[Script]
     readers: tuple[Script, ...] = ()  # they loop until the writers have ended
-    rounds: int = 100  # in the full tier
+    rounds: int = 100  # in the soak
     check: str = ":"  # it must succeed; $TOTAL is the number of rounds of all writers, and $S/roundsN has those of one
     races: tuple[str, ...] = ()  # parts of the error messages that a local disk gives too
     refused: tuple[str, ...] = ()  # parts of the messages of calls that may get ESTALE, since another machine replaces their file just then

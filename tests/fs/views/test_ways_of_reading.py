@@ -163,7 +163,7 @@ class Writer:
 
 def read_beside(writer, name, view, path):
     """Reads until the file has changed several times."""
-    last = writer.committed + rounds(tiers.size(4, 20, soak=100))
+    last = writer.committed + rounds(tiers.size(4, 8, soak=100))
     while True:
         committed = writer.committed
         try:
