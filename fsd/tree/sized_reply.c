@@ -137,7 +137,8 @@ void sized_reply_attr(struct op *op, const struct fh *fh, const struct stat *att
     struct sized_replies *all = &op->fs->tree->sized_replies;
     struct sized_reply *r;
 
-    if (page_cache_may_extend(fh)) {
+    /* A needless extension would make the kernel ignore this reply too, and keep too large a size for the readers of its pages. */
+    if (fh->ino->cached_readers ? is_too_small(fh) : page_cache_may_extend(fh)) {
         r = mem_alloc(sizeof *r);
         *r = (struct sized_reply){.req = op->req, .attr = *attr};
         fuse_req_interrupt_func(op->req, NULL, NULL);

@@ -449,13 +449,40 @@ def test_a_ttl_is_not_read_as_empty_beside_its_writer(store, mount_on, clock):
         assert {WAYS["busybox cat"](f"{lease}/ttl") for _ in range(rounds(40))} == {b"3600\n"}
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
-def test_readers_without_a_process_id_do_not_cut_each_other(raftfs, store, prefix, there, tmp_path):
-    """raftfs runs in a container, and the readers outside of it."""
+@pytest.fixture
+def contained(raftfs, store, prefix, there, tmp_path):
+    """A mount with the file f. raftfs runs in a container, and the readers outside of it."""
+    if os.geteuid() != 0:
+        pytest.skip("needs root")
     (apart := tmp_path / "apart").write_text(f'#!/bin/sh\nexec unshare --pid --fork --kill-child {raftfs} "$@"\n')
     apart.chmod(0o755)
     write(there.at("f"), value(0))
     with mounts.Mount(str(apart), store.leader().client_url, [f"prefix={prefix}", PATIENT]) as mount:
-        paths = rounds(500) * [mount.at("f"), mount.linearizable("f")]
-        with meanwhile(Writer(there.at("f"))), concurrent.futures.ThreadPoolExecutor(4) as pool:
-            list(pool.map(lambda path: number_of(WAYS["by_read after fstat"](path)), paths))
+        mount.wait_idle()
+        yield mount
+
+
+def test_readers_without_a_process_id_do_not_cut_each_other(contained, there):
+    paths = rounds(500) * [contained.at("f"), contained.linearizable("f")]
+    with meanwhile(Writer(there.at("f"))), concurrent.futures.ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda path: number_of(WAYS["by_read after fstat"](path)), paths))
+
+
+def test_a_second_reader_does_not_leave_the_kernel_with_too_large_a_size(contained, there):
+    """With that size, the first reader could get the zeros at the end of its last page."""
+
+    def change(number):
+        write(there.at("f"), value(number))
+        contained.wait_idle()
+
+    change(4)
+    assert read(contained.at("f")) == value(4)
+    change(5)
+    with contextlib.ExitStack() as stack:
+        stack.callback(os.close, first := os.open(contained.at("f"), os.O_RDONLY))
+        change(6)
+        stack.callback(os.close, os.open(link := f"/proc/{os.getpid()}/fd/{first}", os.O_RDONLY))
+        contained.wait_idle()
+        assert os.fstat(first).st_size == len(value(5))
+        assert int(sh(f"stat --cached=always -Lc %s {link}").stdout) == len(value(5))
+        assert by_sendfile(first) == value(5)
