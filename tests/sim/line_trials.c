@@ -397,14 +397,21 @@ static void block_two_leaders(struct trial *t)
     SIM_CHECK(!leases_find(node_leases(t->leader->node), KEPT_LEASE), "expiry: an abandoned lease outlasts a stuck leader");
 }
 
+/* An intact member can win an election before the first reminder arrives. It must then return the lost write. */
+static bool has_recovered(const struct trial *t, const struct sim_member *m, mvcc_rev revision)
+{
+    return m->node && status_of(m).hard.term > t->term && mvcc_revision(m->store) >= revision;
+}
+
 /* Nothing is elected or committed before they return. A majority may stay away until the leader has stepped down. */
 static void revert_followers(struct trial *t)
 {
     struct cluster *c = t->cluster;
-    unsigned count = (unsigned)world_between(c->world, 1, c->count - 1);
+    unsigned count = (unsigned)world_between(c->world, 1, c->count - 1), stopped = 0;
     struct sim_member *victims[WORLD_NODES_MAX];
     struct commit_mark marks[WORLD_NODES_MAX];
     struct disk *wals[WORLD_NODES_MAX];
+    mvcc_rev revision;
 
     lines_stop(c);
     for (unsigned i = 0; i < count; i++) {
@@ -415,6 +422,7 @@ static void revert_followers(struct trial *t)
     put(t, t->leader, 1);
     settle(t, VALUES, SETTLE_TICKS, "writing on a fast network");
     pass_ticks(t, 1);
+    revision = mvcc_revision(t->leader->store);
     for (unsigned i = 0; i < count; i++) {
         member_crash(victims[i], MEMBER_KILLED);
         member_revert(victims[i], wals[i], marks[i]);
@@ -423,9 +431,12 @@ static void revert_followers(struct trial *t)
     for (unsigned i = 0; i < count; i++)
         member_start(victims[i]);
     pass_ticks(t, ELECTION_TICKS / 2);
-    for (unsigned i = 0; i < count; i++)
-        SIM_CHECK(victims[i]->is_gone, "reverted: member %u has lost entries, and keeps running", victims[i]->number);
-    SIM_CHECK(!verdict_of(t->leader).is_ok, "verdict: the leader reports OK with %u reverted voters", count);
+    for (unsigned i = 0; i < count; i++) {
+        SIM_CHECK(victims[i]->is_gone || has_recovered(t, victims[i], revision), "reverted: member %u has lost entries, and keeps running",
+                  victims[i]->number);
+        stopped += victims[i]->is_gone;
+    }
+    SIM_CHECK(!stopped || !verdict_of(t->leader).is_ok, "verdict: the leader reports OK with %u reverted voters", stopped);
 }
 
 /* ---- runs ---- */
