@@ -79,7 +79,7 @@ input_tests = tests/compat/test_malformed.py tests/compat/test_compressed.py tes
 	test_snapshot_frame test_view test_wal_damage test_escape test_text_file
 input_tests += test_applicant tests/cluster/auth/test_machine_access.py
 input_tests += test_proto_json tests/compat/test_gateway.py tests/compat/test_plain_keys.py
-# What scripts/test --full runs under them: everything but the longest files, whose code the simulator and other files reach too.
+# What the stage sanitize_all runs under them: everything but the longest files, whose code the simulator and other files reach too.
 sanitizer_tests = $(check_PROGRAMS) tests/examples/test_three_node.sh $(filter-out tests/compat/test_etcdctl.py tests/cluster/test_snapshot.py \
 	tests/cluster/test_partial_partition.py tests/cluster/test_damage.py tests/rounds/test_rounds.py tests/cluster/test_segments.py \
 	tests/fs/client/test_dead_leader.py tests/fs/tree/test_directory_times.py,$(pytest_files))

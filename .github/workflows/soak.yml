@@ -8,6 +8,10 @@ permissions:
   contents: read
 jobs:
   soak:
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [scripts/soak 60, scripts/stages packages peers sanitize_all planted_bugs]
     runs-on: ubuntu-latest
     timeout-minutes: 180 # with the builds, and the trial that starts last
     container: # as in ci.yml
@@ -24,4 +28,4 @@ jobs:
           persist-credentials: false
       - run: head -c 0 /dev/fuse # without it, the tests of the mount would only be skipped
       # Hosted runners set CI, which makes a peer that cannot be built a failure. This image has no micromamba for those of Kubernetes.
-      - run: CI='' scripts/soak 60
+      - run: CI='' ${{ matrix.command }}
