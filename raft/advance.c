@@ -100,6 +100,14 @@ bool raft_get_reminder(const struct raft *r, raft_id id, struct raft_message *re
     return true;
 }
 
+/* A proof stops a voter for good, so a message that no intact leader sends must not count as one. */
+static bool is_malformed(const struct raft_message *m)
+{
+    if (m->type == RAFT_MSG_HEARTBEAT)
+        return m->index || m->log_term || m->commit > RAFT_NUMBER_MAX;
+    return m->commit || m->log_term > m->term || m->index > RAFT_NUMBER_MAX;
+}
+
 /*
  * A voter keeps what it has acknowledged for as long as it stays in that term: the repair of a log and pull.c both start a new one. So
  * the proof holds for a message of any age. A heartbeat's commit index is at most the last acknowledged entry.
@@ -108,11 +116,11 @@ bool raft_proves_loss(const struct raft *r, const struct raft_message *m)
 {
     raft_index last = raft_log_last(&r->log);
 
-    if (m->term < r->term || m->term - r->term > RAFT_TERM_LEAP_MAX || PLANTED(reverted_voter_runs))
+    if (m->term < r->term || m->term - r->term > RAFT_TERM_LEAP_MAX || is_malformed(m) || PLANTED(reverted_voter_runs))
         return false;
     if (m->type == RAFT_MSG_HEARTBEAT)
-        return m->commit > last && m->commit <= RAFT_NUMBER_MAX && raft_conf_is_voter(&r->conf, r->options.id);
-    if (m->type != RAFT_MSG_REMINDER || m->index <= r->log.snapshot_index || m->index > RAFT_NUMBER_MAX)
+        return m->commit > last && raft_conf_is_voter(&r->conf, r->options.id);
+    if (m->type != RAFT_MSG_REMINDER || m->index <= r->log.snapshot_index)
         return false;
     return m->index > last || (m->log_term && raft_log_term(&r->log, m->index) != m->log_term);
 }

@@ -48,6 +48,20 @@ static void one_that_lost_its_log_catches_up_and_counts_again(void **state)
     cluster_fini(&c);
 }
 
+static void check_malformed_proofs(const struct raft *r, const struct raft_message *reminder)
+{
+    const struct raft_message heartbeat = {.type = RAFT_MSG_HEARTBEAT, .term = reminder->term, .commit = reminder->index};
+    struct raft_message malformed[] = {heartbeat, heartbeat, *reminder, *reminder};
+
+    malformed[0].index = 1;
+    malformed[1].log_term = 1;
+    malformed[2].commit = 1;
+    malformed[3].log_term = reminder->term + 1;
+    assert_true(raft_proves_loss(r, &heartbeat));
+    for (size_t i = 0; i < sizeof malformed / sizeof *malformed; i++)
+        assert_false(raft_proves_loss(r, &malformed[i]));
+}
+
 static void a_reverted_voter_gets_proof_and_no_flood_of_probes(void **state)
 {
     struct raft_message reminder;
@@ -74,6 +88,7 @@ static void a_reverted_voter_gets_proof_and_no_flood_of_probes(void **state)
     assert_true(raft_get_reminder(c.nodes[leader].raft, lost + 1, &reminder));
     assert_true(raft_proves_loss(c.nodes[lost].raft, &reminder));
     assert_false(raft_proves_loss(c.nodes[other].raft, &reminder));
+    check_malformed_proofs(c.nodes[lost].raft, &reminder);
     cluster_lose_log(&c, other); /* a repair, after which the message may still arrive */
     cluster_restart(&c, other);
     assert_false(raft_proves_loss(c.nodes[other].raft, &reminder));
