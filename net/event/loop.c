@@ -264,9 +264,9 @@ static void catch_up(struct loop *l)
     while (l->heap_count && l->now_ns - l->heap[1]->at_ns > STOOD_STILL_NS && l->now_ns < until) {
         l->in_round = false;
         event_base_loop(l->base, EVLOOP_ONCE | EVLOOP_NONBLOCK);
+        run_tasks(l); /* also those that the round's first wait has queued */
         if (!l->in_round)
             return;
-        run_tasks(l);
     }
 }
 

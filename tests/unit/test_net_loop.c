@@ -359,6 +359,39 @@ static void a_stop_before_the_run_is_kept_for_that_run_only(void **state)
     loop_free(l);
 }
 
+struct overdue {
+    struct loop *loop;
+    struct loop_timer deadline;
+};
+
+static void cancel_deadline(void *arg)
+{
+    struct overdue *o = arg;
+
+    loop_timer_cancel(o->loop, &o->deadline);
+}
+
+static void miss_deadline(void *arg)
+{
+    (void)arg;
+    fail_msg("the timer fired before the task");
+}
+
+static void queued_work_runs_before_the_timers_of_a_standstill(void **state)
+{
+    struct overdue o = {.loop = loop_new()};
+    struct loop_task task;
+
+    (void)state;
+    loop_timer_init(&o.deadline, miss_deadline, NULL);
+    loop_timer_set(o.loop, &o.deadline, loop_now_ns(o.loop) - NS_PER_S);
+    loop_task_init(&task, LOOP_WORK, cancel_deadline, &o);
+    loop_task_queue(o.loop, &task);
+    loop_run_once(o.loop, 0);
+    assert_int_equal(o.deadline.heap_slot, 0);
+    loop_free(o.loop);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -371,6 +404,7 @@ int main(void)
         cmocka_unit_test(a_signal_is_heard_on_the_loop),
         cmocka_unit_test(many_wakes_of_a_thread_are_one_call),
         cmocka_unit_test(a_stall_is_measured_and_waiting_is_none),
+        cmocka_unit_test(queued_work_runs_before_the_timers_of_a_standstill),
         cmocka_unit_test(a_loop_runs_until_it_is_stopped),
     };
 
