@@ -241,7 +241,9 @@ def test_while_raftfs_stood_still_no_time_passed(alone, mount_on, command):
             mount.clock.paused.add(mount.process.pid)
             mount.process.send_signal(signal.SIGSTOP)
             wait_until("it has stopped", lambda: b"(stopped)" in read(f"/proc/{mount.process.pid}/status"))
-        mount.clock.sleep(0.3)  # the responses arrive
+            responses = proxy.responses
+        wait_until("a response has arrived", lambda: proxy.responses > responses)
+        mount.clock.sleep(0.3)  # the others arrive
         mount.clock.advance(2 * TIMEOUT + 1)
         mount.process.send_signal(signal.SIGCONT)
         assert [caller.wait(WAIT_SECONDS) for caller in callers] == [0] * len(callers), mount.log()

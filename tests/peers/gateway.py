@@ -29,6 +29,7 @@ GARBLED = b"\xff" * 8  # not a valid protobuf message
 class Gateway(relays.Relay):
     def __init__(self, server_port):
         self.calls = []  # paths, in order
+        self.responses = 0  # complete ones of the server that were forwarded
         self.pings = 0  # of the clients
         self._refusals = []  # (path suffix, response as a list of (kind, flags, payload) frames); each applies to one call
         self._standing_responses = []  # like _refusals, but each applies to every matching call
@@ -114,6 +115,7 @@ class Gateway(relays.Relay):
                 return
             with lock:
                 client.sendall(head + payload)
+            self.responses += head[3] == HEADERS and bool(head[4] & END_STREAM)
 
     def _action_for(self, path):
         """Returns the action for a call: HELD, LOST, the frames to respond with, or None to forward it."""
