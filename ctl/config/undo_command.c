@@ -414,7 +414,7 @@ const struct command undo_command = {
     .arguments = "PATH",
     .summary = "Stop the running rollout, or bring back the previous publication.",
     .details = "It needs no signing key, and discards the edits since the last publication. Each further undo goes back one more.\n"
-               "After a bad edit, add --edits, which keeps the last publication.",
+               "After a bad edit, add --edits, which keeps the last publication. After a failed rollout, undo refuses without --force.",
     .example = "raftctl undo /app --wait",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct undo_conf),
