@@ -34,11 +34,10 @@ def tiers_of(item):
     if item.get_closest_marker("benchmark"):
         return {tiers.BENCH}
     found = {tiers.BENCH} if "speed" in item.fixturenames else set()
-    if item.get_closest_marker("real_clock"):
-        return found | {tiers.REAL_CLOCK}
+    marked = {tier for name, tier in (("real_clock", tiers.REAL_CLOCK), ("soak", tiers.SOAK)) if item.get_closest_marker(name)}
+    if marked:
+        return found | marked
     found.add(tiers.SOAK)
-    if item.get_closest_marker("soak"):
-        return found
     return found | ({tiers.FULL} if item.get_closest_marker("full") else {tiers.QUICK, tiers.FULL})
 
 

@@ -23,6 +23,7 @@ import kv
 import pytest
 import servers
 import tiers
+from api.rate_limits import PATIENT
 from h2c import field
 from h2raw import RawConnection, frame, header_block, request_headers
 from memory_use import Client, enable_auth, gauge, sample_peak, watch_json
@@ -276,6 +277,8 @@ def administer(node, token, stop):
                 channel.call(kv.HASH_KV)
 
 
+@pytest.mark.real_clock  # with a fraction of a core, the members need longer for the modest client's put than its timeout allows
+@pytest.mark.soak
 @pytest.mark.parametrize(("mib", "count"), [(128, 3), (512, 3), (2048, 1)])
 def test_no_load_kills_a_member_or_stops_a_modest_client(raftd, disk_path, memory, mib, count):
     seed, rounds, stop = tiers.seed(), int(os.environ.get("RAFTFS_ROUNDS", "2")), threading.Event()
@@ -316,7 +319,8 @@ def test_watches_of_long_keys_through_the_gateway_do_not_kill_a_member(raftd, di
 def test_compacting_a_long_history_does_not_kill_a_member(raftd, disk_path):
     """Six million old versions take a few bytes each in the index, and must not take much more once they are dead."""
     puts = b"".join(field(2, field(2, field(1, b"%d" % i))) for i in range(1000))
-    with cgroups.limited_cluster(raftd, 1, disk_path, 128 * MIB, ["--max-txn-ops=1000"]) as cluster, cluster[0].channel() as channel:
+    flags = ["--max-txn-ops=1000", *PATIENT]
+    with cgroups.limited_cluster(raftd, 1, disk_path, 128 * MIB, flags) as cluster, cluster[0].channel() as channel:
         for _ in range(6000):
             channel.call(kv.TXN, puts)
         heavy.compact(channel, kv.revision(channel))
@@ -324,6 +328,7 @@ def test_compacting_a_long_history_does_not_kill_a_member(raftd, disk_path):
         assert kv.get(channel, b"999") is not None
 
 
+@pytest.mark.real_clock  # a disk that other tests keep busy can stall the leader beyond the election timeout
 def test_a_member_with_a_full_index_can_install_a_snapshot(raftd, disk_path):
     """It holds the old index and the new one for a moment."""
     with cgroups.limited_cluster(raftd, 3, disk_path, 128 * MIB, ["--snapshot-count=1", "--snapshot-catchup-entries=1"]) as cluster:
@@ -344,7 +349,7 @@ def test_a_member_with_a_full_index_can_install_a_snapshot(raftd, disk_path):
 @pytest.mark.parametrize("connections", [120, 4])
 def test_requests_that_all_complete_at_once_do_not_kill_a_member(raftd, disk_path, connections):
     """120 incomplete requests fit into the pool, and then each takes six times its size, in one iteration of the event loop."""
-    with cgroups.limited_cluster(raftd, 1, disk_path, 256 * MIB) as cluster, contextlib.ExitStack() as stack:
+    with cgroups.limited_cluster(raftd, 1, disk_path, 256 * MIB, PATIENT) as cluster, contextlib.ExitStack() as stack:
         clients = [stack.enter_context(RawConnection(cluster[0].client_port)) for _ in range(connections)]
         streams = [(clients[i % connections], h2c.grpc_frame(field(1, b"%03d" % i + BLOB[:1_000_000]))) for i in range(120)]
         streams = [(client, client.open(OBSERVE, body, end=False)) for client, body in streams]

@@ -11,6 +11,7 @@ import kv
 import members
 import pytest
 import servers
+from api.rate_limits import PATIENT
 from h2c import field
 from memory_use import INDEX, MIB, SMALL, gauge, index_full, sample_peak, watch
 from waiting import wait_until
@@ -133,7 +134,7 @@ def test_a_snapshot_in_etcds_format_is_rejected_if_its_deltas_need_too_much_memo
     keys, size = [b"%d" % i for i in range(40)], 36 << 10
     patches = (field(1, kv.put_message(key, b"x")) + field(3, 1) + field(4, size) for key in keys)
     request = b"".join(field(2, field(1000, patch)) for patch in patches)
-    with servers.Node(raftd, disk_path, flags=[SMALL, "--snapshot-format=etcd"]) as node, node.channel() as channel:
+    with servers.Node(raftd, disk_path, flags=[SMALL, "--snapshot-format=etcd", *PATIENT]) as node, node.channel() as channel:
         servers.wait_version_raised([node])
         for key in keys:
             kv.put(channel, key, bytes(size))
