@@ -106,10 +106,13 @@ def raftd():
 
 
 @pytest.fixture
-def disk_path():
+def disk_path(request, tmp_path):
     """A directory on a real disk, for tests of the page cache. tmp_path is in memory, where a sync never waits for another test."""
     with tempfile.TemporaryDirectory(prefix="raftfs-disk.", dir=os.environ.get("RAFTFS_DISK_TMPDIR")) as directory:
         yield pathlib.Path(directory)
+        if request.node.has_failed:  # only the logs, because the data can take gigabytes
+            for log in pathlib.Path(directory).glob("*.log"):
+                shutil.copy(log, tmp_path / f"disk-{log.name}")
 
 
 @pytest.fixture
