@@ -386,6 +386,8 @@ static void block_leader(struct trial *t)
 /* Only the first new leader extends the lease, and the second outage is longer than its rest. */
 static void block_two_leaders(struct trial *t)
 {
+    /* Lines keep the order, as TCP does. A rejection that arrived after its acknowledgement would make a voter look reverted. */
+    lines_start(t->cluster, OVERHEAD_BYTES, 0);
     grant(t, KEPT_LEASE);
     settle(t, VALUES, SETTLE_TICKS, "a grant");
     block_leader(t);
