@@ -398,6 +398,12 @@ static void request_page(void *arg)
                                (struct grpc_timeout){loop_now_ns(fs->loop) + PAGE_TIMEOUT_NS, PAGE_TIMEOUT_NS}, on_page, c);
 }
 
+/* A watch that starts after the store's revision gets no progress response, so the last frames would wait for the next write. */
+static bool lacks_progress(const struct offline_cache *c)
+{
+    return c->file_rev > c->tree.watch_rev && fs_watch_rev(c->fs) >= c->fs->store->seen_rev;
+}
+
 static void on_established(struct fs *fs)
 {
     struct offline_cache *c = fs->keep;
@@ -406,7 +412,7 @@ static void on_established(struct fs *fs)
         return;
     buf_clear(&c->partial[SOURCE_FILES]); /* a new watch starts at a revision boundary */
     buf_clear(&c->partial[SOURCE_ATTRIBUTES]);
-    if (c->needs_download || c->is_downloading || !c->has_tree) {
+    if (c->needs_download || c->is_downloading || !c->has_tree || lacks_progress(c)) {
         c->needs_download = false;
         loop_timer_cancel(fs->loop, &c->retry);
         start_download(c);

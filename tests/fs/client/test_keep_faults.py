@@ -11,6 +11,7 @@ import gateway
 import h2c
 import kv
 import pytest
+import servers
 import tiers
 from access.store_users import etcdctl, with_users
 from conftest import read, sh, wait_until, write
@@ -196,6 +197,23 @@ def test_an_unmount_saves_the_last_change(alone, mount_on, tmp_path, virtual_clo
     mount.close()
     alone.stop()
     assert os.readlink(mount_on(alone, keep).at("link")) == "f"
+
+
+def test_the_last_change_before_a_broken_connection_is_saved(raftd, mount_on, tmp_path, clock):
+    """No write follows, so the resumed watch starts in the future."""
+    with servers.Node(raftd, tmp_path) as node:
+        mount, other = mount_on(node, keep := f"keep={tmp_path}/kept", clock=clock), mount_on(node)
+        write(other.at("f"), b"old")
+        mount.wait_idle()
+        assert read(mount.at("f")) == b"old"
+        with clock.slowed():  # the mount does not request progress yet
+            write(other.at("f"), b"new")
+            wait_until("the event has arrived", lambda: read(mount.at("f")) == b"new")
+            node.kill9()
+        node.start()
+        mount.wait_idle()
+        mount.close()
+    assert read(mount_on(node, keep).at("f")) == b"new"
 
 
 def is_waiting_for(directory):
