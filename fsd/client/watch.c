@@ -39,8 +39,10 @@ struct fs_watch {
     int64_t rev;                 /* all events up to this revision have been delivered */
     int64_t attributes_rev;      /* the same for attribute keys */
     int64_t repeated_rev;        /* earlier streams have delivered the attribute events up to this revision */
+    int64_t repeated_tree_rev;   /* the same for the watch on the prefix */
     int64_t progress_rev;        /* of the last progress notification, which may overtake events */
     struct watch_progress settling;
+    bool needs_progress; /* see watch_require_progress() */
     bool was_cut;        /* an established stream has ended, and no new one was tried yet */
     bool awaits_history; /* it resumes when the history is verified */
     unsigned holds;      /* renames and unlinks in progress that delay events */
@@ -146,11 +148,12 @@ static void on_tree(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t
 
 static void on_events(struct fs *fs, Etcdserverpb__WatchResponse *r)
 {
+    int64_t repeated_rev = r->watch_id == fs->watch->tree_id ? fs->watch->repeated_tree_rev : fs->watch->repeated_rev;
     int64_t heard, cut_rev;
     size_t count = 0;
 
     for (size_t i = 0; i < r->n_events; i++)
-        if (r->events[i]->kv && (r->watch_id == fs->watch->tree_id || r->events[i]->kv->mod_revision > fs->watch->repeated_rev))
+        if (r->events[i]->kv && r->events[i]->kv->mod_revision > repeated_rev)
             r->events[count++] = r->events[i];
     heard = count ? r->events[count - 1]->kv->mod_revision - r->fragment : 0;
     cut_rev = count && r->fragment ? heard + 1 : 0;
@@ -362,20 +365,36 @@ static void add_watch(struct fs *fs, struct slice key, struct slice end, int64_t
     buf_fini(&request);
 }
 
+void watch_require_progress(struct fs *fs)
+{
+    fs->watch->needs_progress = true;
+}
+
+/* A watch that starts in the future gets no progress response, so one that needs it receives the last revision again. */
+static int64_t resume_rev(const struct fs *fs)
+{
+    int64_t rev = fs->watch->rev;
+
+    return fs->watch->needs_progress && rev > 1 && rev >= fs->store->seen_rev ? rev - 1 : rev;
+}
+
 static void open_watch(struct fs *fs)
 {
     CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_of(buf_slice(&fs->root));
-    /* etcd sends no progress while a watch starts in the future, so the tree's watch would never be known to have caught up. */
-    int64_t attributes_rev = fs->watch->rev && fs->watch->rev < fs->watch->attributes_rev ? fs->watch->rev : fs->watch->attributes_rev;
+    int64_t rev, attributes_rev;
 
     drop_held(fs);
     if (!fs->watch->rev)
         large_values_release(&fs->watch->values, INT64_MAX);
-    fs->watch->was_cut = false;
+    fs->watch->was_cut = fs->watch->needs_progress = false;
     fs->watch->repeated_rev = fs->watch->attributes_rev;
+    fs->watch->repeated_tree_rev = fs->watch->rev;
     fs->watch->stream = grpc_stream_open(fs->channel, PATH_WATCH, fs->options.max_staleness_ns > 0, on_message, on_done, fs);
     fs->watch->progress_rev = fs->watch->settling.rev = 0;
     NOTIFY_SUBSCRIBERS(fs, on_open, fs);
+    rev = resume_rev(fs);
+    /* etcd sends no progress while a watch starts in the future, so the tree's watch would never be known to have caught up. */
+    attributes_rev = rev && rev < fs->watch->attributes_rev ? rev : fs->watch->attributes_rev;
     fs->watch->uncreated = 0;
     fs->watch->tree_id = -1;
     fs->watch->is_new = !fs->watch->rev;
@@ -383,7 +402,7 @@ static void open_watch(struct fs *fs)
         struct slice from = buf_slice(&ranges.list[i].from), end = buf_slice(&ranges.list[i].end);
 
         if (ranges.list[i].part == DIRECTORY_FILES)
-            add_watch(fs, from, end, fs->watch->rev, WATCH_OF_TREE | (fs->keep ? WATCH_LARGE_VALUES : 0));
+            add_watch(fs, from, end, rev, WATCH_OF_TREE | (fs->keep ? WATCH_LARGE_VALUES : 0));
         else
             add_watch(fs, from, end, attributes_rev, 0);
     }

@@ -26,6 +26,8 @@ bool watch_is_at(const struct fs *fs, int64_t rev);
 bool watch_has_heard(struct fs *fs, int64_t rev);
 /* Requests a progress notification. */
 void watch_ask_progress(struct fs *fs);
+/* For a subscriber's on_open: makes the new stream respond to progress requests even if the store gets no further write. */
+void watch_require_progress(struct fs *fs);
 
 /* Delays events until the matching release, so that the mount does not take its own rename for another client's delete. */
 void watch_hold(struct fs *fs);

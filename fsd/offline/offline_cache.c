@@ -398,10 +398,9 @@ static void request_page(void *arg)
                                (struct grpc_timeout){loop_now_ns(fs->loop) + PAGE_TIMEOUT_NS, PAGE_TIMEOUT_NS}, on_page, c);
 }
 
-/* A watch that starts after the store's revision gets no progress response, so the last frames would wait for the next write. */
-static bool lacks_progress(const struct offline_cache *c)
+static bool has_unconfirmed_frames(const struct offline_cache *c)
 {
-    return c->file_rev > c->tree.watch_rev && fs_watch_rev(c->fs) >= c->fs->store->seen_rev;
+    return c && c->has_tree && c->file_rev > c->tree.watch_rev;
 }
 
 static void on_established(struct fs *fs)
@@ -412,10 +411,12 @@ static void on_established(struct fs *fs)
         return;
     buf_clear(&c->partial[SOURCE_FILES]); /* a new watch starts at a revision boundary */
     buf_clear(&c->partial[SOURCE_ATTRIBUTES]);
-    if (c->needs_download || c->is_downloading || !c->has_tree || lacks_progress(c)) {
+    if (c->needs_download || c->is_downloading || !c->has_tree) {
         c->needs_download = false;
         loop_timer_cancel(fs->loop, &c->retry);
         start_download(c);
+    } else if (has_unconfirmed_frames(c)) {
+        request_progress_soon(c);
     }
 }
 
@@ -605,6 +606,8 @@ static void on_open(struct fs *fs)
 {
     if (fs->keep && !fs_watch_rev(fs))
         fs->keep->needs_download = true;
+    else if (has_unconfirmed_frames(fs->keep))
+        watch_require_progress(fs);
 }
 
 static void on_events(struct fs *fs, const struct watch_batch *b)

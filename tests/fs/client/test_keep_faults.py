@@ -216,6 +216,21 @@ def test_the_last_change_before_a_broken_connection_is_saved(raftd, mount_on, tm
     assert read(mount_on(node, keep).at("f")) == b"new"
 
 
+def test_an_unsaved_change_causes_no_download(raftd, mount_on, tmp_path, clock):
+    """A download would replace the file. The link's attributes arrive through the second watch."""
+    with servers.Node(raftd, tmp_path) as node:
+        mount, other = mount_on(node, f"keep={tmp_path}/kept", clock=clock), mount_on(node)
+        mount.wait_idle()
+        with open(tmp_path / "kept/tree", "rb") as saved, open(mount.at(".watch/link"), "rb") as events:
+            with clock.slowed():  # the mount does not request progress yet
+                os.symlink("f", other.at("link"))
+                events.readline()
+                node.kill9()
+            node.start()
+            mount.wait_idle()
+            assert os.path.samestat(os.fstat(saved.fileno()), os.stat(saved.name))
+
+
 def is_waiting_for(directory):
     """Returns whether a raftfs with this offline cache is pausing between two attempts."""
     for process in pathlib.Path("/proc").glob("[0-9]*"):
