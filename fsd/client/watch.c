@@ -29,17 +29,21 @@
 #define PROGRESS_NS (5 * NS_PER_S)
 #define FORBIDDEN_RETRY_NS (3 * NS_PER_S)
 #define PREFETCHED_RESPONSES_MAX (4 * LARGE_VALUE_FETCHES_MAX)
+#define TREE 0 /* the index of the prefix in directory_ranges_of() */
+
+/* The watch on one range of the mount. Each has its own position, because a stream can end between the responses of two watches. */
+struct range_watch {
+    int64_t id;
+    int64_t rev;          /* all events up to this revision have been delivered */
+    int64_t repeated_rev; /* earlier streams have delivered the events up to this revision */
+};
 
 struct fs_watch {
+    struct range_watch ranges[DIRECTORY_RANGES_MAX];
     struct grpc_request *stream; /* or NULL */
     bool is_up;                  /* all watches of the stream have been created */
     bool is_new;                 /* the stream resumes no earlier one */
-    unsigned uncreated;          /* watches that the store has not confirmed yet */
-    int64_t tree_id;             /* the ID of the watch on the prefix; -1 until it is created */
-    int64_t rev;                 /* all events up to this revision have been delivered */
-    int64_t attributes_rev;      /* the same for attribute keys */
-    int64_t repeated_rev;        /* earlier streams have delivered the attribute events up to this revision */
-    int64_t repeated_tree_rev;   /* the same for the watch on the prefix */
+    unsigned count, created;     /* watches of the stream, and those that the store has confirmed */
     int64_t progress_rev;        /* of the last progress notification, which may overtake events */
     struct watch_progress settling;
     bool needs_progress; /* see watch_require_progress() */
@@ -60,6 +64,12 @@ static int64_t progress_every_ns(const struct fs *fs)
     return max && max < PROGRESS_NS ? max : PROGRESS_NS;
 }
 
+static void set_positions(struct fs *fs, int64_t rev)
+{
+    for (unsigned i = 0; i < DIRECTORY_RANGES_MAX; i++)
+        fs->watch->ranges[i].rev = rev;
+}
+
 /* The next stream delivers the delayed responses again. */
 static void drop_held(struct fs *fs)
 {
@@ -70,7 +80,7 @@ static void drop_held(struct fs *fs)
 static void retry_later(struct fs *fs)
 {
     fs->watch->is_up = fs->watch->awaits_history = false;
-    if (fs->watch->rev)
+    if (fs_watch_rev(fs))
         history_recheck(fs); /* a proxy keeps the connection while the store behind it is restored */
     NOTIFY_SUBSCRIBERS(fs, on_advance, fs);
     loop_timer_set(fs->loop, &fs->watch->retry, loop_now_ns(fs->loop) + (fs->store->is_limited ? FORBIDDEN_RETRY_NS : RETRY_NS));
@@ -79,10 +89,10 @@ static void retry_later(struct fs *fs)
 /* Handles a compaction: the events after the last delivered revision are gone. */
 static void begin_anew(struct fs *fs)
 {
-    struct watch_gap gap = {.last_rev = fs->watch->rev};
+    struct watch_gap gap = {.last_rev = fs_watch_rev(fs)};
 
     log_warning("mount.events_missed", "the watch missed events; dropping the cache rev=%lld", (long long)gap.last_rev);
-    fs->watch->rev = fs->watch->attributes_rev = 0;
+    set_positions(fs, 0);
     NOTIFY_SUBSCRIBERS(fs, on_gap, fs, &gap);
 }
 
@@ -102,9 +112,9 @@ void watch_again(struct fs *fs)
 
 static void on_restore(struct fs *fs)
 {
-    struct watch_gap gap = {.last_rev = fs->watch->rev, .is_restored = true};
+    struct watch_gap gap = {.last_rev = fs_watch_rev(fs), .is_restored = true};
 
-    fs->watch->rev = fs->watch->attributes_rev = 0;
+    set_positions(fs, 0);
     buf_clear(&fs->watch->held);
     NOTIFY_SUBSCRIBERS(fs, on_gap, fs, &gap);
     watch_again(fs);
@@ -113,14 +123,13 @@ static void on_restore(struct fs *fs)
 static void on_created(struct fs *fs, const Etcdserverpb__WatchResponse *r)
 {
     if (fs->watch->is_new && r->header) {
-        if (!fs->watch->rev)
-            fs->watch->rev = fs->watch->attributes_rev = r->header->revision;
+        if (!fs_watch_rev(fs))
+            set_positions(fs, r->header->revision);
         heard_reset(&fs->store->heard, r->header->revision);
     }
-    if (fs->watch->tree_id < 0)
-        fs->watch->tree_id = r->watch_id; /* it was asked for first */
-    fs->watch->uncreated -= fs->watch->uncreated > 0;
-    fs->watch->is_up = !fs->watch->uncreated;
+    if (fs->watch->created < fs->watch->count)
+        fs->watch->ranges[fs->watch->created++].id = r->watch_id; /* the store creates them in order */
+    fs->watch->is_up = fs->watch->created == fs->watch->count;
     if (fs->watch->is_up)
         NOTIFY_SUBSCRIBERS(fs, on_established, fs);
     if (fs->watch->is_new)
@@ -146,22 +155,31 @@ static void on_tree(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t
     NOTIFY_SUBSCRIBERS(fs, on_events, fs, &b);
 }
 
+/* Returns NULL for a response to the whole stream, which has no events. */
+static struct range_watch *find_range(struct fs *fs, int64_t id)
+{
+    for (unsigned i = 0; i < fs->watch->created; i++)
+        if (fs->watch->ranges[i].id == id)
+            return &fs->watch->ranges[i];
+    return NULL;
+}
+
 static void on_events(struct fs *fs, Etcdserverpb__WatchResponse *r)
 {
-    int64_t repeated_rev = r->watch_id == fs->watch->tree_id ? fs->watch->repeated_tree_rev : fs->watch->repeated_rev;
+    struct range_watch *w = find_range(fs, r->watch_id);
     int64_t heard, cut_rev;
     size_t count = 0;
 
-    for (size_t i = 0; i < r->n_events; i++)
-        if (r->events[i]->kv && r->events[i]->kv->mod_revision > repeated_rev)
+    for (size_t i = 0; w && i < r->n_events; i++)
+        if (r->events[i]->kv && r->events[i]->kv->mod_revision > w->repeated_rev)
             r->events[count++] = r->events[i];
     heard = count ? r->events[count - 1]->kv->mod_revision - r->fragment : 0;
     cut_rev = count && r->fragment ? heard + 1 : 0;
-    if (count && r->watch_id != fs->watch->tree_id) {
-        advance(&fs->watch->attributes_rev, heard);
+    if (count && w != &fs->watch->ranges[TREE]) {
+        advance(&w->rev, heard);
         NOTIFY_SUBSCRIBERS(fs, on_attribute_events, fs, r->events, count, cut_rev);
     } else if (count) {
-        advance(&fs->watch->rev, heard);
+        advance(&w->rev, heard);
         on_tree(fs, r->events, count, cut_rev, heard);
     }
     for (size_t i = 0; i < count; i++)
@@ -185,8 +203,8 @@ static void on_progress(struct fs *fs, const Etcdserverpb__WatchResponse *r)
 
     fs->watch->progress_rev = r->header->revision;
     NOTIFY_SUBSCRIBERS(fs, on_progress, fs, r->header->revision);
-    advance(&fs->watch->rev, sure);
-    advance(&fs->watch->attributes_rev, sure);
+    for (unsigned i = 0; i < fs->watch->count; i++)
+        advance(&fs->watch->ranges[i].rev, sure);
 }
 
 bool fs_watch_is_up(const struct fs *fs)
@@ -196,14 +214,14 @@ bool fs_watch_is_up(const struct fs *fs)
 
 int64_t fs_watch_rev(const struct fs *fs)
 {
-    return fs->watch->rev;
+    return fs->watch->ranges[TREE].rev;
 }
 
 bool watch_is_at(const struct fs *fs, int64_t rev)
 {
     if (fs->store->is_limited)
         return true; /* nothing is kept that it would keep true */
-    return fs->watch->is_up && (rev <= fs->watch->rev || rev <= fs->watch->progress_rev);
+    return fs->watch->is_up && (rev <= fs_watch_rev(fs) || rev <= fs->watch->progress_rev);
 }
 
 bool watch_has_heard(struct fs *fs, int64_t rev)
@@ -266,7 +284,7 @@ static bool take_message(struct fs *fs, struct slice message)
         watch_again(fs);
     } else if (!fs->watch->stream || large_values_complete(&fs->watch->values, r)) {
         take(fs, r);
-        large_values_release(&fs->watch->values, fs->watch->rev);
+        large_values_release(&fs->watch->values, fs_watch_rev(fs));
     } else {
         is_taken = false;
     }
@@ -361,7 +379,6 @@ static void add_watch(struct fs *fs, struct slice key, struct slice end, int64_t
 
     request_watch(&request, key, end, rev ? rev + 1 : 0, flags);
     grpc_stream_send(fs->watch->stream, buf_slice(&request));
-    fs->watch->uncreated++;
     buf_fini(&request);
 }
 
@@ -373,7 +390,7 @@ void watch_require_progress(struct fs *fs)
 /* A watch that starts in the future gets no progress response, so one that needs it receives the last revision again. */
 static int64_t resume_rev(const struct fs *fs)
 {
-    int64_t rev = fs->watch->rev;
+    int64_t rev = fs_watch_rev(fs);
 
     return fs->watch->needs_progress && rev > 1 && rev >= fs->store->seen_rev ? rev - 1 : rev;
 }
@@ -381,30 +398,28 @@ static int64_t resume_rev(const struct fs *fs)
 static void open_watch(struct fs *fs)
 {
     CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_of(buf_slice(&fs->root));
-    int64_t rev, attributes_rev;
+    int64_t rev;
 
     drop_held(fs);
-    if (!fs->watch->rev)
+    if (!fs_watch_rev(fs))
         large_values_release(&fs->watch->values, INT64_MAX);
     fs->watch->was_cut = fs->watch->needs_progress = false;
-    fs->watch->repeated_rev = fs->watch->attributes_rev;
-    fs->watch->repeated_tree_rev = fs->watch->rev;
     fs->watch->stream = grpc_stream_open(fs->channel, PATH_WATCH, fs->options.max_staleness_ns > 0, on_message, on_done, fs);
     fs->watch->progress_rev = fs->watch->settling.rev = 0;
     NOTIFY_SUBSCRIBERS(fs, on_open, fs);
     rev = resume_rev(fs);
-    /* etcd sends no progress while a watch starts in the future, so the tree's watch would never be known to have caught up. */
-    attributes_rev = rev && rev < fs->watch->attributes_rev ? rev : fs->watch->attributes_rev;
-    fs->watch->uncreated = 0;
-    fs->watch->tree_id = -1;
-    fs->watch->is_new = !fs->watch->rev;
+    fs->watch->count = ranges.count;
+    fs->watch->created = 0;
+    fs->watch->is_new = !fs_watch_rev(fs);
     for (unsigned i = 0; i < ranges.count; i++) {
         struct slice from = buf_slice(&ranges.list[i].from), end = buf_slice(&ranges.list[i].end);
+        struct range_watch *w = &fs->watch->ranges[i];
 
+        w->repeated_rev = w->rev;
         if (ranges.list[i].part == DIRECTORY_FILES)
             add_watch(fs, from, end, rev, WATCH_OF_TREE | (fs->keep ? WATCH_LARGE_VALUES : 0));
-        else
-            add_watch(fs, from, end, attributes_rev, 0);
+        else /* if it started in the future, no progress would show that the tree's watch has caught up */
+            add_watch(fs, from, end, rev && rev < w->rev ? rev : w->rev, 0);
     }
 }
 
@@ -424,7 +439,7 @@ static void on_retry(void *arg)
 
     if (fs->store->is_limited && identity_has_name(fs))
         return; /* roles.h reports when a named user gets the right; only a retry shows that for an unnamed user */
-    fs->watch->awaits_history = fs->watch->rev && !history_is_verified(fs);
+    fs->watch->awaits_history = fs_watch_rev(fs) && !history_is_verified(fs);
     if (!fs->watch->awaits_history)
         open_watch(fs);
 }

@@ -19,6 +19,7 @@ from conftest import read, sh, wait_until, write
 NAMES = [f"f{n}" for n in range(20)]
 VALUE_BYTES = 3000
 HOUR = 3600
+UNAVAILABLE = 14  # a gRPC code
 
 each_file_system = pytest.mark.parametrize("disk", tiers.variants(disks.KINDS, ["ext4"]), indirect=True)
 
@@ -188,6 +189,44 @@ def test_an_unmount_separates_no_key_from_its_attributes(alone, mount_on, tmp_pa
         mount.close()
     alone.stop()
     assert sh("stat -c %a f; cat f", cwd=mount_on(alone, keep).path).stdout.split() in (["644", "public"], ["600", "secret"])
+
+
+class CutAfterSecret(gateway.Gateway):
+    """Once armed, closes the connection after the first message that names the file secret, but not the file public."""
+
+    is_armed = False
+
+    def _frames(self, sock):
+        for head, payload in super()._frames(sock):
+            if not (self.is_armed and head[3] == h2c.DATA and b"secret" in payload):
+                yield head, payload
+                continue
+            while payload:
+                size = 5 + int.from_bytes(payload[1:5], "big")
+                message, payload = payload[:size], payload[size:]
+                yield len(message).to_bytes(3, "big") + head[3:], message
+                if b"secret" in message and b"public" not in message:
+                    self.is_armed = False
+                    return
+
+
+def test_a_second_break_loses_no_change_of_attributes(alone, mount_on, tmp_path):
+    """The attributes of the root and those of its files arrive through different watches."""
+    other = mount_on(alone)
+    sh("touch public secret", cwd=other.path)
+    with CutAfterSecret(alone.client_port) as proxy:
+        mount = mount_on(None, keep := f"keep={tmp_path}/kept", source=proxy.url)
+        mount.wait_idle()
+        with proxy.refusing("Watch/Watch", UNAVAILABLE, "not yet"):
+            proxy.cut()
+            sh("echo x >public; chmod 640 secret; chmod 750 .; chmod 600 secret", cwd=other.path)
+            other.wait_idle()
+            proxy.is_armed = True
+        wait_until("the connection is cut again", lambda: not proxy.is_armed)
+        mount.wait_idle()
+        mount.close()
+    alone.stop()
+    assert sh("stat -c %a . secret", cwd=mount_on(alone, keep).path).stdout.split() == ["750", "600"]
 
 
 def test_an_unmount_saves_the_last_change(alone, mount_on, tmp_path, virtual_clock):
