@@ -5,8 +5,8 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/filter.h>
 #include <netinet/in.h>
+#include <netinet/ip.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
@@ -268,13 +268,12 @@ static void a_closed_window_is_not_a_dead_machine(void **state)
 static void a_machine_that_dies_with_a_closed_window_is_noticed(void **state)
 {
     struct fixture *f = *state;
-    struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
-    struct sock_fprog filter = {1, &drop};
     int fd = fill_window(f);
 
     while (next_sample(fd).tcpi_unacked)
         ;
-    assert_int_equal(setsockopt(f->accepted, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter), 0);
+    /* No packet has that TTL, so the kernel drops them all. A socket filter would need CAP_NET_ADMIN. */
+    assert_int_equal(setsockopt(f->accepted, IPPROTO_IP, IP_MINTTL, &(int){MAXTTL}, sizeof(int)), 0);
     for (struct tcp_info info = {0}; !socket_is_unacknowledged(fd); info = next_sample(fd))
         assert_in_range(info.tcpi_probes, 0, 2);
     close(fd);

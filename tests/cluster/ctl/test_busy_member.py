@@ -1,10 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """A member that is silent for a few seconds fails no command. One that stays silent, or whose machine is gone, is noticed."""
 
-import ctypes
 import os
 import socket
-import struct
 import subprocess
 
 import kv
@@ -16,13 +14,12 @@ from syncing import fill
 
 OVERDUE_SECONDS = 2.5  # raftctl probes after 1 s, and expects the response within another
 TIMEOUT_SECONDS = 3600
-SO_ATTACH_FILTER, BPF_RETURN = 26, 6
+IP_MINTTL, MAXTTL = 21, 255
 
 
 def drop_packets(sock):
     """The kernel no longer acknowledges anything on this socket, as if the machine were off."""
-    program = ctypes.create_string_buffer(struct.pack("HBBI", BPF_RETURN, 0, 0, 0))
-    sock.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", 1, ctypes.addressof(program)))
+    sock.setsockopt(socket.IPPROTO_IP, IP_MINTTL, MAXTTL)  # a socket filter would need CAP_NET_ADMIN
 
 
 @pytest.mark.parametrize("member", ["busy", "frozen", "gone"])
