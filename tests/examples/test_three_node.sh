@@ -68,8 +68,8 @@ says '^the leader is [abc]; logs and data' start
 says 'is already running' start a
 leader
 mounted=''
-why="no /dev/fuse, or closed to us"
-if [ -c /dev/fuse ] && [ -w /dev/fuse ]; then
+why=$(PYTHONPATH=$src/tests/peers python3 -B -c 'import mounts; print(mounts.why_not() or "")')
+if [ -z "$why" ]; then
     says '^c is mounted' mount
     mounted=yes
     says '^10$' try

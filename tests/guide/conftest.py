@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The pages of the guide, and the places where their commands run. pages.py describes the conventions."""
 
+import contextlib
 import os
 import pathlib
 import pwd
@@ -18,6 +19,8 @@ from machine_fixtures import installed, machines  # noqa: F401
 
 # In a private mount namespace, gives /dev/fuse the mode that it has on Debian. Containers often have 600.
 OPEN_FUSE = "mount -t tmpfs none /mnt && mknod -m 666 /mnt/fuse c 10 229 && mount --bind /mnt/fuse /dev/fuse"
+HIDE_FUSE = "mount -t tmpfs none /mnt && cp -a /dev/null /dev/urandom /dev/fd /mnt && mount --bind /mnt /dev"
+DROP_CAPABILITIES = ("setpriv", "--inh-caps=-all", "--bounding-set=-sys_admin,-sys_module,-sys_ptrace,-net_admin")
 
 
 @pytest.fixture
@@ -65,31 +68,51 @@ def fill_clone(clone, installed):  # noqa: F811
         (clone / "scripts" / name).symlink_to(shutil.which("true"))
 
 
-@pytest.fixture
-def tried(request, installed):  # noqa: F811
-    """A shell in a clone after scripts/try, without raftctl in its PATH. An indirect parameter names another user for it."""
-    if reason := mounts.why_not():
-        pytest.skip(reason)
-    user = pwd.getpwnam(request.param) if getattr(request, "param", None) else None
-    if user:
-        machines_module.require()
+@contextlib.contextmanager
+def shell_in_clone(installed, prefix=(), user=None):  # noqa: F811
+    """Yields a shell without raftctl in its PATH. `prefix` is a command that starts it in new namespaces."""
     with tempfile.TemporaryDirectory() as name:  # other users cannot enter tmp_path
-        home, prefix = pathlib.Path(name), ()
+        home = pathlib.Path(name)
         fill_clone(home / "clone", installed)
         variables = machines_module.environment(f"{home}/bin:/usr/bin:/bin") | {"HOME": name, "XDG_DATA_HOME": name}
         if user:
             (home / "output").touch()
             subprocess.run(["chown", "-Rh", f"{user.pw_uid}:{user.pw_gid}", home], check=True)
-            become = ("setpriv", f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", "--clear-groups")
-            prefix = (*machines_module.UNSHARE, "sh", "-c", f'{OPEN_FUSE} && exec "$@"', "sh", *become)
+            prefix = (*prefix, "setpriv", f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", "--clear-groups")
         made = pages.Shell(home, home / "clone", variables, prefix, servers.die_with_parent)
         try:
-            made.run("scripts/try")
             yield made
         finally:
             made.close()
-            if not user:  # the other user's processes end with their namespace
+            if not prefix:  # otherwise the processes end with their namespace
                 subprocess.run(["scripts/try", "--stop"], cwd=home / "clone", env=variables, check=True)
+
+
+def in_namespaces(setup):
+    """Returns a prefix for shell_in_clone, which first runs that shell command."""
+    machines_module.require()
+    return (*machines_module.UNSHARE, "sh", "-c", f'{setup} && exec "$@"', "sh")
+
+
+@pytest.fixture
+def tried(request, installed):  # noqa: F811
+    """A shell in a clone after scripts/try. An indirect parameter names another user for it."""
+    if reason := mounts.why_not():
+        pytest.skip(reason)
+    user = pwd.getpwnam(request.param) if getattr(request, "param", None) else None
+    with shell_in_clone(installed, in_namespaces(OPEN_FUSE) if user else (), user) as made:
+        made.run("scripts/try")
+        yield made
+
+
+@pytest.fixture(params=["no device", "no right"])
+def plain_container(request, installed):  # noqa: F811
+    """A shell in a clone, which cannot mount. A machine that cannot mount anyway is used as it is."""
+    prefix = ()
+    if not mounts.why_not():
+        prefix = (*in_namespaces(HIDE_FUSE if request.param == "no device" else "true"), *DROP_CAPABILITIES)
+    with shell_in_clone(installed, prefix) as made:
+        yield made
 
 
 @pytest.fixture

@@ -2,9 +2,11 @@
 """raftfs as a process of a test: a directory with a store mounted on it. Unmounted at the end, however the test went."""
 
 import fcntl
+import functools
 import os
 import pathlib
 import signal
+import socket
 import subprocess
 import tempfile
 import threading
@@ -24,13 +26,28 @@ def find_raftfs():
     return servers.first_program([os.environ.get("RAFTFS"), os.path.join(os.environ.get("top_builddir", "."), "fsd", "raftfs")])
 
 
+@functools.cache
+def _may_mount():
+    """Mounts with fusermount3 alone, so that a fault of raftfs cannot turn into a skip."""
+    ours, theirs = socket.socketpair()  # fusermount3 sends the device's descriptor through it
+    with tempfile.TemporaryDirectory() as directory:
+        with ours, theirs:
+            variables = os.environ | {"_FUSE_COMMFD": str(theirs.fileno())}
+            done = subprocess.run(["fusermount3", directory], env=variables, pass_fds=[theirs.fileno()], capture_output=True, check=False)
+        if done.returncode == 0:
+            subprocess.run(["fusermount3", "-uz", directory], check=True)
+    return done.returncode == 0
+
+
 def why_not():
     """Why nothing can be mounted here; None if it can."""
     try:
         os.close(os.open("/dev/fuse", os.O_RDWR))
     except OSError as error:
         return f"/dev/fuse: {error.strerror}"
-    return None
+    if "RAFTFS_PID_NAMESPACE" in os.environ:  # tests/isolate has already mounted a tmpfs
+        return None
+    return None if _may_mount() else "no right to mount; a container needs --cap-add SYS_ADMIN"
 
 
 def private_stores(home):

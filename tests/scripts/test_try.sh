@@ -3,7 +3,6 @@
 # scripts/try shows the progress of the build, and its messages only after a failure.
 set -eu
 src=$(cd "$(dirname "$0")/../.." && pwd)
-[ -w /dev/fuse ] || { echo "needs /dev/fuse" && exit 77; }
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 mkdir -p "$dir/scripts" "$dir/build/fsd"
