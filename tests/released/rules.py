@@ -27,6 +27,13 @@ class CaseException:
     internal: str = ""
     news: str = ""
 
+    def __post_init__(self):
+        if not self.error:
+            raise ValueError(f"{self}: the exception needs a text of the error")
+
+    def __str__(self):
+        return self.case
+
     @property
     def file(self):
         return self.case.partition("::")[0]
@@ -36,6 +43,26 @@ class CaseException:
 
     def excuses(self, result):
         return self.names(result) and result.outcome == "failed" and self.error in result.error
+
+
+@dataclasses.dataclass
+class Replacement:
+    """Changes one expectation in a file of a release, so that the rest of its case still runs."""
+
+    releases: list
+    file: str
+    old: str
+    new: str
+    internal: str = ""
+    news: str = ""
+
+    def __str__(self):
+        return self.file
+
+    def apply(self, text):
+        if (count := text.count(self.old)) != 1:
+            raise ValueError(f"{self}: the old text must occur once, but occurs {count} times: {self.old!r}")
+        return text.replace(self.old, self.new)
 
 
 @dataclasses.dataclass
@@ -61,19 +88,19 @@ class Excess:
 
 
 def read_exceptions():
-    """Returns the exceptions for cases, and those for costs."""
+    """Returns the exceptions for cases, those for costs, and the replacements."""
     listed = tomllib.loads((HERE / "exceptions.toml").read_text())
     cases = [CaseException(case=case, error=error, **row) for row in listed.get("test", []) for case, error in row.pop("cases").items()]
-    return cases, [CostException(**row) for row in listed.get("cost", [])]
+    return cases, [CostException(**row) for row in listed.get("cost", [])], [Replacement(**row) for row in listed.get("replace", [])]
 
 
 def reason_faults(exceptions, news):
     """`news` is the part of NEWS that came after the release."""
     for exception in exceptions:
-        if bool(exception.internal) == bool(exception.news) or not exception.error:
-            yield f"{exception.case}: the exception needs an error, and either internal or news"
+        if bool(exception.internal) == bool(exception.news):
+            yield f"{exception}: the exception needs either internal or news"
         elif exception.news not in " ".join(news.split()):
-            yield f'{exception.case}: no later entry of NEWS says "{exception.news}"'
+            yield f'{exception}: no later entry of NEWS says "{exception.news}"'
 
 
 def case_faults(results, exceptions):

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the tests of an earlier release, from git and unedited, against the programs of a build. Exits with 77 if git lacks the release."""
+"""Runs the tests of an earlier release, from git, against the programs of a build. Exits with 77 if git lacks the release."""
 
 import argparse
 import concurrent.futures
@@ -53,6 +53,18 @@ def unpack(release, tree):
     archive = subprocess.check_output(["git", "-C", SOURCE, "archive", release])
     subprocess.run(["tar", "-xm", "--no-same-permissions", "-C", tree], input=archive, check=True)
     copy_todays(adapter.TODAYS_FILES, tree)
+
+
+def replace_expectations(tree, replacements):
+    """Returns the faults of the replacements that do not fit."""
+    faults = []
+    for replacement in replacements:
+        path = tree / replacement.file
+        try:
+            path.write_text(replacement.apply(path.read_text()))
+        except (OSError, ValueError) as error:
+            faults.append(str(error))
+    return faults
 
 
 def select(tree, patterns):
@@ -127,9 +139,10 @@ def main():
     files = everything if options.all else select(tree, options.patterns)
     if not files:
         parser.error(f"{release} has no black-box test that matches {' '.join(options.patterns)}")
-    exceptions = [exception for exception in rules.read_exceptions()[0] if release in exception.releases]
+    exceptions, _, replacements = ([entry for entry in entries if release in entry.releases] for entries in rules.read_exceptions())
     faults = [f"{exception.case}: no such file runs; delete its exception" for exception in exceptions if exception.file not in everything]
-    faults += rules.reason_faults(exceptions, news_since(tree))
+    faults += rules.reason_faults(exceptions + replacements, news_since(tree))
+    faults += replace_expectations(tree, replacements)
     if faults:
         sys.exit("\n".join(f"tests/released/exceptions.toml: {fault}" for fault in faults))
     # A case that fails often waits for its deadline.

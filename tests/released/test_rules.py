@@ -7,7 +7,7 @@ import dataclasses
 import pytest
 import rules
 import run_tests
-from rules import CaseException, CostException, Result
+from rules import CaseException, CostException, Replacement, Result
 
 EXCEPTION = CaseException([], "test_a.py::test_b", "old text", news="prints a new text")
 
@@ -42,6 +42,21 @@ def test_a_file_that_does_not_run_to_its_end_fails(tmp_path, code, status):
     run_tests.copy_todays(["tests/peers", "tests/run-pytest", "tests/isolate"], tmp_path)
     (tmp_path / "tests/test_a.py").write_text(code)
     assert run_tests.run_files(tmp_path, tmp_path, ["test_a.py"], []) == status
+
+
+@pytest.mark.parametrize(("rest", "status"), [("pass", 0), ("assert 0", 1)])
+def test_the_rest_of_a_case_runs_after_a_replaced_expectation(tmp_path, rest, status):
+    run_tests.copy_todays(["tests/peers", "tests/run-pytest", "tests/isolate"], tmp_path)
+    (tmp_path / "tests/test_a.py").write_text(f"def test(): assert 'new' == 'old'; {rest}")
+    assert not run_tests.replace_expectations(tmp_path, [Replacement([], "tests/test_a.py", "old", "new")])
+    assert run_tests.run_files(tmp_path, tmp_path, ["test_a.py"], []) == status
+
+
+@pytest.mark.parametrize(("file", "old"), [("page", "absent"), ("page", "twice"), ("missing", "once")])
+def test_a_replacement_must_fit_one_place(tmp_path, file, old):
+    (tmp_path / "page").write_text("once twice twice")
+    (fault,) = run_tests.replace_expectations(tmp_path, [Replacement([], file, old, "new")])
+    assert file in fault
 
 
 def excesses(before, today, job_growth):
