@@ -19,7 +19,7 @@ from rpcs import DOWNGRADE
 
 DIRECTORY = pathlib.Path(__file__).resolve().parent.parent / "released"
 FIRST = "748e9a9"
-PREVIOUS = "211a34f"
+PREVIOUS = "9b0bbb1"
 LOWER_VERSION = "211a34f"  # the newest release whose cluster version is lower than today's
 ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/raftd.help"))
 # The cluster token and the ports of the members in those fixtures.
@@ -36,8 +36,8 @@ def with_file(name):
 
 
 def by_tier(names):
-    """Returns the releases as parameters of a test that runs their programs. The quick tier runs only PREVIOUS."""
-    return [pytest.param(name, marks=[] if name == PREVIOUS else [pytest.mark.full]) for name in names]
+    """Returns the releases as parameters of a test that runs their programs. The quick tier runs only PREVIOUS and LOWER_VERSION."""
+    return [pytest.param(name, marks=[] if name in (PREVIOUS, LOWER_VERSION) else [pytest.mark.full]) for name in names]
 
 
 def options_in(text):

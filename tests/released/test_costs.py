@@ -11,7 +11,7 @@ import raftctl
 import rules
 import servers
 
-RELEASE = os.environ.get("RAFTFS_BASELINE", "211a34f")
+RELEASE = os.environ.get("RAFTFS_BASELINE", "9b0bbb1")
 FILE_COUNTS = 30, 30 * rules.SCALE
 FILE_SIZES = 20, 5000
 
