@@ -26,6 +26,7 @@ configure
 cp "$src/scripts/test" "$src/scripts/stages" scripts
 cat >scripts/check <<'END'
 #!/bin/sh
+basename "$1" >directory
 shift
 echo "$*" >options
 make --quiet --no-print-directory -C build ${TESTS:+"SELECTED=$TESTS"} list-tests >list && tr ' ' '\n' <list
@@ -77,3 +78,21 @@ make --quiet -C build common/rng.o
 grep -q ' config\.h' build/common/.deps/rng.Po || fail "an object does not depend on config.h"
 ! is_recompiled || fail "the same options recompile"
 is_recompiled --enable-sanitizer=address,undefined || fail "--enable-sanitizer recompiles nothing"
+
+# expect_build DIRECTORY WHEN [OPTION...]
+expect_build() {
+    expected=$1 when=$2
+    shift 2
+    selected "$@" >out
+    [ "$(cat directory)" = "$expected" ] || fail "$when, scripts/test does not use $expected"
+}
+grep -qx test_raft all || exit 0 # without cmocka, no build is reused
+rm -r build/config.cache build/common
+(cd build && env -i PATH="$PATH" ../source/configure --quiet)
+expect_build build-test "before the programs are built"
+# --touch must not reach the generated files in the source tree.
+make --quiet -C build --touch --assume-old=Makefile --assume-old=stamp-h1 raftd/raftd fsd/raftfs ctl/raftctl
+expect_build build "after scripts/try"
+expect_build build-test "with an option of configure" --enable-werror
+touch -d 2000-01-01 build/common/rng.o
+expect_build build-test "after an edit"
