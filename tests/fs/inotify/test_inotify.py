@@ -78,6 +78,7 @@ def events_of(command, watcher, writer, here):
 
 def test_each_attribute_change_is_reported_once(keys, here, there):
     keys.put(b"d/implicit/f", b"1")
+    there.wait_idle(ignore=["delayed-invalidations"])
     sh("mkdir sub; echo 1 > f; ln -s f link", cwd=there.at("d"))
     here.wait_idle(ignore=["delayed-invalidations"])
     changes = {
