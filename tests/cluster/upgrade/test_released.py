@@ -49,10 +49,15 @@ def unpack(archive, raftd, directory):
     return nodes
 
 
+def descriptions_of(archive):
+    """Returns the folder with the archive's expected keys. Releases that got the same writes share them."""
+    return archive.parent if (archive.parent / "single.expected").exists() else releases.DIRECTORY
+
+
 def check_past(archive, nodes):
     """Checks old revisions against the archive's description, and that all members have the same hash for each."""
     last = releases.Content.of(nodes[0]).revision
-    for path in releases.DIRECTORY.glob(archive.name.replace(".tar.xz", ".rev*.json")):
+    for path in descriptions_of(archive).glob(archive.name.replace(".tar.xz", ".rev*.json")):
         revision = int(re.search(r"rev(\d+)", path.name)[1])
         for row in json.loads(path.read_text())["kvs"]:
             request = kv.get_message(base64.b64decode(row["key"]), revision=revision)
@@ -82,7 +87,7 @@ def write(content, nodes, value):
 
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda path: f"{path.parent.name}-{path.name.removesuffix('.tar.xz')}")
 def test_released_data_opens_and_accepts_writes(raftd, raftctl, tmp_path, archive):
-    content = releases.Content.read(releases.DIRECTORY / archive.name.replace(".tar.xz", ".expected"))
+    content = releases.Content.read(descriptions_of(archive) / archive.name.replace(".tar.xz", ".expected"))
     nodes = unpack(archive, raftd, tmp_path)
     with contextlib.ExitStack() as running:
         for node in nodes:
@@ -104,7 +109,7 @@ def test_released_data_opens_and_accepts_writes(raftd, raftctl, tmp_path, archiv
 def test_one_released_member_of_three_recovers_alone(raftd, tmp_path):
     """The other members are permanently lost."""
     for archive in releases.DIRECTORY.glob("*/three.tar.xz"):
-        content = releases.Content.read(releases.DIRECTORY / "three.expected")
+        content = releases.Content.read(descriptions_of(archive) / "three.expected")
         node = unpack(archive, raftd, tmp_path / archive.parent.name)[2]
         node.flags = ["--force-new-cluster"]
         with node:
