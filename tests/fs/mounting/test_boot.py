@@ -118,6 +118,8 @@ def boot(raftfs, raftd, tmp_path):
     machines = []
     if os.geteuid() != 0 or not os.access(SYSTEMD, os.X_OK):
         pytest.skip("no machine can begin here: that needs root and systemd")
+    if "RAFTFS_PID_NAMESPACE" not in os.environ:
+        pytest.skip("needs the namespaces of tests/isolate")
 
     def boot(node, units=None):
         install(tmp_path / "units", raftd, node)
@@ -135,8 +137,7 @@ def boot(raftfs, raftd, tmp_path):
         except OSError as error:
             pytest.skip(f"no machine can begin here: {error}")
         wait_until("it begins", lambda: machines[0].has_exited() or machines[0].pid() and machines[0].run("systemctl", "is-system-running"))
-        if machines[0].has_exited():
-            pytest.skip(f"no machine can begin here: {machines[0].log()[-300:]}")
+        assert not machines[0].has_exited(), f"the machine exited while it booted:\n{machines[0].log()}"
         return machines[0]
 
     yield boot
