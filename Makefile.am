@@ -19,7 +19,7 @@ dist_noinst_SCRIPTS =
 BUILT_SOURCES =
 CLEANFILES =
 EXTRA_DIST = README.md ARCHITECTURE.md HACKING.md NEWS COPYING .ci/run .clang-format .clang-tidy .editorconfig ruff.toml
-EXTRA_DIST += CONTRIBUTING.md SECURITY.md .github/workflows/ci.yml .github/workflows/soak.yml
+EXTRA_DIST += CONTRIBUTING.md SECURITY.md .ci/allowed-skips .github/workflows/ci.yml .github/workflows/soak.yml
 TESTS =
 
 include common/local.mk

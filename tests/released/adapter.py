@@ -32,8 +32,9 @@ def pytest_runtest_setup(item):
 
 def pytest_runtest_logreport(report):
     if report.when == "call" or not report.passed:
+        error = report.longrepr[2].removeprefix("Skipped: ") if report.skipped else report.longreprtext
         with open(os.environ["RAFTFS_RESULTS"], "a") as file:
-            print(json.dumps({"case": report.nodeid, "outcome": report.outcome, "error": report.longreprtext}), file=file)
+            print(json.dumps({"case": report.nodeid, "outcome": report.outcome, "error": error}), file=file)
 
 
 def pytest_collectreport(report):

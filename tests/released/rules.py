@@ -16,7 +16,7 @@ MARGINS = {"requests": 0, "revisions": 0, "sent": 200, "history": 100}
 class Result:
     case: str
     outcome: str  # passed, failed or skipped
-    error: str = ""
+    error: str = ""  # or the reason of a skip
 
 
 @dataclasses.dataclass

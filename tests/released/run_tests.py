@@ -3,6 +3,7 @@
 """Runs the tests of an earlier release, from git, against the programs of a build. Exits with 77 if git lacks the release."""
 
 import argparse
+import collections
 import concurrent.futures
 import fnmatch
 import json
@@ -101,15 +102,18 @@ def run_file(build, tree, file, exceptions, tier="quick"):
 
 def run_files(build, tree, files, exceptions):
     """Prints each fault and the counts. Returns the exit status."""
-    outcomes, cases = [], {}
+    outcomes, cases, skips = [], {}, collections.Counter()
     with concurrent.futures.ThreadPoolExecutor(int(os.environ.get("TEST_JOBS") or JOBS_PER_CPU * len(os.sched_getaffinity(0)))) as pool:
         for file, results in zip(files, pool.map(lambda file: run_file(build, tree, file, exceptions), files), strict=True):
             cases |= {result.case: result.outcome for result in results}
+            skips.update(result.error for result in results if result.outcome == "skipped")
             if faults := list(rules.case_faults(results, [exception for exception in exceptions if exception.file == file])):
                 print(*(f"== {fault}" for fault in faults), f"see {(tree / 'tests' / file).with_suffix('.log')}", sep="\n", flush=True)
                 outcomes.append("failed")
             else:
                 outcomes.append("skipped" if all(result.outcome == "skipped" for result in results) else "passed")
+    for reason, number in sorted(skips.items()):
+        print(f"skipped {number}: {reason}")
     count = list(cases.values()).count
     print(f"cases of {tree.name}: {count('passed')} hold, {count('failed')} differ, {count('skipped')} lack a tool or a peer")
     print(", ".join(f"{outcomes.count(outcome)} {outcome}" for outcome in ("passed", "failed", "skipped")))

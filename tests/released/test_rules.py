@@ -34,22 +34,32 @@ def test_an_exception_needs_a_reason_that_users_can_read():
     assert list(rules.reason_faults([dataclasses.replace(EXCEPTION, news="")], ""))
 
 
+@pytest.fixture
+def tree(tmp_path):
+    run_tests.copy_todays(["tests/peers", "tests/run-pytest", "tests/isolate"], tmp_path)
+    return tmp_path
+
+
+def test_the_reasons_of_skips_are_printed_for_the_gate(tree, capsys):
+    (tree / "tests/test_a.py").write_text("import pytest\ndef test_a(): pass\ndef test_b(): pytest.skip('no device')")
+    assert run_tests.run_files(tree, tree, ["test_a.py"], []) == 0
+    assert "skipped 1: no device" in capsys.readouterr().out.splitlines()
+
+
 @pytest.mark.parametrize(
     ("code", "status"),
     [("def test(): pass", 0), ("def test(): assert 0", 1), ("import missing", 1), ("import os\ndef test(): os._exit(1)", 1)],
 )
-def test_a_file_that_does_not_run_to_its_end_fails(tmp_path, code, status):
-    run_tests.copy_todays(["tests/peers", "tests/run-pytest", "tests/isolate"], tmp_path)
-    (tmp_path / "tests/test_a.py").write_text(code)
-    assert run_tests.run_files(tmp_path, tmp_path, ["test_a.py"], []) == status
+def test_a_file_that_does_not_run_to_its_end_fails(tree, code, status):
+    (tree / "tests/test_a.py").write_text(code)
+    assert run_tests.run_files(tree, tree, ["test_a.py"], []) == status
 
 
 @pytest.mark.parametrize(("rest", "status"), [("pass", 0), ("assert 0", 1)])
-def test_the_rest_of_a_case_runs_after_a_replaced_expectation(tmp_path, rest, status):
-    run_tests.copy_todays(["tests/peers", "tests/run-pytest", "tests/isolate"], tmp_path)
-    (tmp_path / "tests/test_a.py").write_text(f"def test(): assert 'new' == 'old'; {rest}")
-    assert not run_tests.replace_expectations(tmp_path, [Replacement([], "tests/test_a.py", "old", "new")])
-    assert run_tests.run_files(tmp_path, tmp_path, ["test_a.py"], []) == status
+def test_the_rest_of_a_case_runs_after_a_replaced_expectation(tree, rest, status):
+    (tree / "tests/test_a.py").write_text(f"def test(): assert 'new' == 'old'; {rest}")
+    assert not run_tests.replace_expectations(tree, [Replacement([], "tests/test_a.py", "old", "new")])
+    assert run_tests.run_files(tree, tree, ["test_a.py"], []) == status
 
 
 @pytest.mark.parametrize(("file", "old"), [("page", "absent"), ("page", "twice"), ("missing", "once")])

@@ -71,6 +71,10 @@ expect pytest 0 '^1 passed, 0 failed, 5 skipped$'
 expect all_skipped 1 '^skipped 1: no etcd here$'
 expect unbuilt 1 'cannot compile'
 
+play cmocka PASS '[  SKIPPED ] a_case\n[  SKIPPED ] 1 test(s), listed below:\n[  SKIPPED ] a_case\n 1 SKIPPED TEST(S)'
+expect cmocka 0 '^skipped 1: t: a_case$'
+expect cmocka 0 '^1 passed, 0 failed, 1 skipped$'
+
 play costs PASS 'COST 12.5 30'
 expect costs 0 '^cost: *12.5 s of CPU in *30 s: t$'
 play timed_skip SKIP 'no root\n\nCOST 0.0 0'
@@ -87,6 +91,8 @@ fi
 
 # A stage of scripts/stages fails at its first failing command. The later stages still run, and the command fails.
 cp "$src/scripts/stages" "$dir/scripts"
+mkdir "$dir/.ci"
+cp "$src/.ci/allowed-skips" "$dir/.ci"
 printf '#!/bin/sh\necho "cost: 1.0 s of CPU in 2 s: t"\necho "3 passed, 0 failed, 1 skipped"\n' >"$dir/scripts/test"
 printf '#!/bin/sh\nexit 1\n' >"$dir/scripts/install-deps"
 chmod 755 "$dir/scripts/test" "$dir/scripts/install-deps"
@@ -111,4 +117,17 @@ for stages in 'lint main' 'main lint' lint+main main+lint; do
     expect_stages "$stages" 1 '== failed stages: lint' '3 passed, 0 failed, 1 skipped'
 done
 expect_stages 'lint+packages main+fuzz main' 1 '== failed stages: lint packages fuzz' '6 passed, 0 failed, 2 skipped'
+
+# expect_skip CI STAGES LINE STATUS SUMMARY: the stages main and kernel pass, and print that line.
+expect_skip() {
+    printf '#!/bin/sh\necho "%s"\n' "$3" >"$dir/scripts/test"
+    export CI="$1"
+    expect_stages "$2" "$4" "$5"
+}
+mkdir -p "$dir/tests/kernels"
+ln -s "$dir/scripts/test" "$dir/tests/kernels/suite"
+expect_skip '' main 'skipped 9: /dev/fuse: No such file or directory' 0 '== all stages passed in .*'
+expect_skip true main 'skipped 9: /dev/fuse: No such file or directory' 1 '== failed stages: main'
+expect_skip true main+kernel 'SKIPPED needs root' 1 '== failed stages: main kernel'
+expect_skip true main+kernel 'skipped 1: they need peers, which scripts/test --full builds: a' 1 '== failed stages: kernel'
 exit $failed

@@ -3,7 +3,7 @@
 # scripts/test selects the right tests, the gate runs each of them once, and changed options recompile.
 # The Makefile is the real one, in a new build directory. A stand-in for scripts/check only lists the tests.
 set -eu
-unset MAKEFLAGS TESTS # of the make check that runs this test
+unset MAKEFLAGS TESTS CI # of the make check that runs this test
 src=$(cd "$(dirname "$0")/../.." && pwd)
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
