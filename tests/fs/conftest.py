@@ -18,9 +18,9 @@ import clocks  # noqa: E402
 import h2c  # noqa: E402
 import kv  # noqa: E402
 import mounts  # noqa: E402
-import preload  # noqa: E402
 import programs  # noqa: E402
 import servers  # noqa: E402
+import slow_follower  # noqa: E402
 import tiers  # noqa: E402
 from waiting import wait_until  # noqa: E402, F401
 
@@ -202,17 +202,7 @@ def raftfs():
 
 @pytest.fixture(scope="session")
 def raftd_cluster(raftd, tmp_path_factory):
-    """The second follower has a slow disk, so a test fails at once if it expects a plain read there to see another member's write."""
-    directory = tmp_path_factory.mktemp("raftd")
-    with contextlib.closing(servers.Cluster(raftd, 3, directory)) as cluster:
-        *fast, slow = cluster
-        if tiers.TIER != tiers.BENCH:
-            slow.environment = preload.environment(pathlib.Path(preload.__file__).with_name("slow_disk_preload.c"), directory)
-        for node in fast:
-            node.start(wait=False)
-        cluster.wait_ready(fast)
-        slow.start()  # only after the election, which it must not win
-        servers.wait_version_raised(cluster)
+    with slow_follower.cluster_of_three(raftd, tmp_path_factory.mktemp("raftd")) as cluster:
         yield cluster
 
 

@@ -10,6 +10,7 @@ import h2c
 import kv
 import pytest
 import servers
+import slow_follower
 from waiting import PATIENCE_SECONDS, wait_until
 
 LEASE = "/etcdserverpb.Lease/Lease"
@@ -22,7 +23,7 @@ SESSION_SECONDS = 10
 def raftd_cluster(raftd, tmp_path_factory):
     """A cluster on a slowed clock of its own. A test file imports this fixture to replace the one of conftest.py."""
     clock = clocks.Clock()
-    with servers.Cluster(raftd, 3, tmp_path_factory.mktemp("raftd"), clock=clock) as cluster, clock.slowed(SLOWDOWN):
+    with slow_follower.cluster_of_three(raftd, tmp_path_factory.mktemp("raftd"), clock) as cluster, clock.slowed(SLOWDOWN):
         yield cluster
 
 

@@ -118,6 +118,12 @@ WAYS = {
 } | {"busybox cat": by_program("busybox", "cat"), "cat": by_program("cat"), "shutil.copyfile": by_copyfile}
 
 
+@pytest.fixture
+def there(store, mount_on):
+    """The writer is on the leader, because the slow follower would give the readers few changes to race with."""
+    return mount_on(store.leader())
+
+
 @pytest.fixture(params=["defaults", "default_permissions", "inotify", "inotify,default_permissions"])
 def reader(request, store, mount_on):
     return mount_on(store.followers()[0], *([] if request.param == "defaults" else [request.param]))
