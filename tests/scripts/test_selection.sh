@@ -86,7 +86,7 @@ expect_build() {
     selected "$@" >out
     [ "$(cat directory)" = "$expected" ] || fail "$when, scripts/test does not use $expected"
 }
-grep -qx test_raft all || exit 0 # without cmocka, no build is reused
+grep -qx test_raft all || { echo "SKIPPED the reuse of a build needs cmocka" && exit; }
 rm -r build/config.cache build/common
 (cd build && env -i PATH="$PATH" ../source/configure --quiet)
 expect_build build-test "before the programs are built"

@@ -6,16 +6,17 @@ import shutil
 import mounts
 import pytest
 import raftctl
-import servers
 import tiers
 import trial
 import trial_person
 import trial_team
+from programs import peer
 from trial_draw import CURRENT
 
 
-def test_two_operators_leave_whole_versions_and_true_records(raftd, tmp_path, clock):
-    programs = {CURRENT: raftctl.find(), trial_team.RELEASE_6: servers.find_peer("raftctl-8b91541")}
+@pytest.mark.parametrize("release", [None, "8b91541"] if tiers.TIER == tiers.QUICK else ["8b91541"])
+def test_two_operators_leave_whole_versions_and_true_records(raftd, tmp_path, clock, release):
+    programs = {CURRENT: raftctl.find(), trial_team.RELEASE_6: release and peer(f"raftctl-{release}")}
 
     def make(node, home, seed):
         return trial_team.TeamTrial(node, home, trial_team.draw_team(seed, all(programs.values())), programs)
