@@ -44,8 +44,10 @@ PORTS = range(25000, 32000)
 # UBSan writes "FILE:LINE:COLUMN: runtime error". Go writes "panic: runtime error", as a removed etcd can while it stops.
 FINDING = re.compile(r"(ERROR: \w+Sanitizer|WARNING: ThreadSanitizer|(?<!panic: )runtime error: |invariant broken: |a system call was refused ).*")
 
+CAP_SYS_PTRACE = 19  # root lacks it in a plain container
+_capabilities = int(re.search(r"CapEff:\s+(\w+)", pathlib.Path("/proc/self/status").read_text())[1], 16)
 # Of a raftd whose open files or system calls a test looks at: others of its user may not, unless it says so.
-LOOKED_INTO = [] if os.geteuid() == 0 else ["--sandbox=false"]
+LOOKED_INTO = [] if _capabilities >> CAP_SYS_PTRACE & 1 else ["--sandbox=false"]
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _claims = {}  # port: socket; those that this process was given
