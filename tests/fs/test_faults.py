@@ -233,10 +233,11 @@ def test_while_raftfs_stood_still_no_time_passed(alone, mount_on, command):
     with gateway.Gateway(alone.client_port) as proxy:
         mount = mount_on(None, f"timeout={2 * TIMEOUT}", source=proxy.url)
         write(mount.at("f"), b"old")
-        with proxy.holding("KV/Txn"), proxy.holding("KV/Range"):
+        mount.clock.sleep(0.3)  # after a silence, a write waits for a probe, which must pass
+        with proxy.holding("KV/Txn"):
             before = len(proxy.calls)
             callers = [subprocess.Popen(["bash", "-c", command], cwd=mount.path) for _ in range(1 if command[0] in "mr" else 8)]
-            wait_until("it is sent", lambda: len(proxy.calls) > before)
+            wait_until("it is sent", lambda: any(call.endswith("KV/Txn") for call in proxy.calls[before:]))
             mount.clock.sleep(0.3)  # the others have come, too
             mount.clock.paused.add(mount.process.pid)
             mount.process.send_signal(signal.SIGSTOP)
