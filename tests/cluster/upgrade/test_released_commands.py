@@ -30,8 +30,8 @@ FLAG_VALUES = {
 HARMLESS_VALUES = {"cors": "*", "host-whitelist": "*", "discovery-insecure-transport": "true", "proxy": "off"}
 PATIENCE = str(servers.PATIENCE_SECONDS)
 MOUNT_VALUES = {"prefix": "/", "timeout": PATIENCE, "max_staleness": PATIENCE, "wait": PATIENCE, "uid": "12", "gid": "34", "umask": "077"}
-# Mount options that need a machine that has joined a cluster, or SELinux. Their own tests use them.
-MOUNT_LISTED_ONLY = {"follow_members", "context=", "fscontext=", "defcontext=", "rootcontext="}
+# Mount options that need a machine that has joined a cluster, a running mount, or SELinux. Their own tests use them.
+MOUNT_LISTED_ONLY = {"follow_members", "remount", "context=", "fscontext=", "defcontext=", "rootcontext="}
 AUTH = "/etcdserverpb.Auth/"
 PASSWORD = "root-password"
 INFO_OPTIONS = ["version", "help"]
