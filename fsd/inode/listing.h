@@ -89,10 +89,10 @@ const struct child *listing_find(const struct listing *l, struct slice component
 /* Returns a child's metadata as a KeyValue without key and value. */
 Mvccpb__KeyValue child_kv(const struct child *c);
 
-/* Returns the size of a value, even if the response omitted the value. */
+/* Returns the size of a value, even if the message has only a delta, or omits the value. */
 static inline uint64_t kv_size(const Mvccpb__KeyValue *kv)
 {
-    return kv->value.len ? kv->value.len : kv->value_size;
+    return kv->value.len && !kv->part ? kv->value.len : kv->value_size;
 }
 /* Returns whether the key only marks a directory. With a value, the marker is also the file %empty. */
 static inline bool kv_is_empty_marker(const Mvccpb__KeyValue *kv)
