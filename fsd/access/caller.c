@@ -2,14 +2,19 @@
 #include "fsd/access/caller.h"
 
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "common/clock.h"
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
+#include "fsd/cache/state.h"
+#include "fsd/client/process.h"
 
 #define GROUPS_USUAL 32
+#define OLD_MODES_NS NS_PER_S /* from the kernel's check to its open request, at most */
 
 bool caller_needs_checks(fuse_req_t req)
 {
@@ -47,6 +52,22 @@ bool caller_may_open(struct op *op, struct ino *file, int flags)
     state_fill_attr(op->fs, file, &attr);
     caller_read_user(op->req, &user);
     return modes_allow(&(struct modes){.bits = attr.st_mode, .uid = attr.st_uid, .gid = attr.st_gid}, &user, rights);
+}
+
+static bool may_have_checked_old_modes(const struct op *op, const struct ino *file)
+{
+    if (!file->modes_changed_ns)
+        return false;
+    return op->begun_ns - file->modes_changed_ns < OLD_MODES_NS || !state_is_invalidated(op->fs, file);
+}
+
+bool caller_has_lost_read_access(struct op *op, struct ino *file, int flags)
+{
+    uid_t owner = attr_uid(op->fs, attr_belong(file) ? &file->attributes : NULL);
+
+    if ((flags & O_ACCMODE) == O_WRONLY || !may_have_checked_old_modes(op, file) || caller_may_open(op, file, O_RDONLY))
+        return false;
+    return !process_has_capability(op_pid(op), CAP_DAC_READ_SEARCH, owner) && !process_has_capability(op_pid(op), CAP_DAC_OVERRIDE, owner);
 }
 
 bool caller_is_bound_by_sticky_bit(struct op *op, struct ino *dir)

@@ -14,6 +14,11 @@ void caller_read_user(fuse_req_t req, struct local_user *ret_user);
 
 /* Returns whether the file's modes let the caller open it with these flags. */
 bool caller_may_open(struct op *op, struct ino *file, int flags);
+/*
+ * Returns whether an open that the kernel has allowed would read content that is only for other users. Just after a change of the modes,
+ * the kernel may have checked the earlier ones.
+ */
+bool caller_has_lost_read_access(struct op *op, struct ino *file, int flags);
 /* Returns whether the caller may remove only its own entries from `dir`, which may be NULL. */
 bool caller_is_bound_by_sticky_bit(struct op *op, struct ino *dir);
 /*

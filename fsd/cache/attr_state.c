@@ -6,6 +6,7 @@
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "fsd/cache/state.h"
+#include "fsd/cache/torn.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/store.h"
 #include "fsd/client/watch.h"
@@ -27,10 +28,21 @@ int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv)
     return kv->create_time ? kv->create_time : revclock_when(&fs->store->revclock, kv->create_revision);
 }
 
+static bool has_same_modes(const struct attributes *a, const struct attributes *b)
+{
+    unsigned different = (a->set ^ b->set) & (ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID);
+
+    return !different && a->mode == b->mode && a->uid == b->uid && a->gid == b->gid;
+}
+
 static void retain(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
 {
+    const struct attributes before = i->attributes;
+
     attributes_read_retained(&i->attributes, kv, kv ? attr_commit_ns(fs, kv) : 0, &fs->arena);
     i->file_id = i->kind == INO_FILE ? attributes_id_of(&i->attributes, i->create_rev) : 0;
+    if (i->lookups && !has_same_modes(&before, &i->attributes))
+        i->modes_changed_ns = loop_now_ns(fs->loop);
 }
 
 void attr_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, int64_t rev)
@@ -41,6 +53,8 @@ void attr_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, int64_t
         heard_note(&fs->store->heard, ino_key(i), kv->mod_revision); /* an older listing must not serve its lookup */
     retain(fs, i, kv);
     i->attributes_rev = rev;
+    if (rev >= i->content_due_rev)
+        i->content_due_rev = 0;
     i->attributes_known = state_is_fresh(fs, i->view, ino_key(i), rev);
 }
 
@@ -68,6 +82,15 @@ bool attr_was_link(const struct ino *i, const Mvccpb__KeyValue *kv)
     return i->mod_rev && attr_is_link(i) && i->attributes.rev < kv->mod_revision;
 }
 
+/* A read below .linearizable/ also gives the plain inode its content. */
+static void await_in_plain_view(struct fs *fs, const struct ino *i)
+{
+    struct ino *plain = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, ino_key(i));
+
+    if (plain && plain->attributes.rev != i->attributes.rev)
+        torn_await_attributes(plain, plain->mod_rev);
+}
+
 /* A link that is renamed over a file, or the reverse, keeps the target's create revision, so the types have to be compared. */
 struct ino *attr_take_file(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *file, const Mvccpb__KeyValue *kv, int64_t rev)
 {
@@ -82,7 +105,11 @@ struct ino *attr_take_file(struct fs *fs, struct ino *i, const Mvccpb__KeyValue 
     else if (i->lookups && i->linked && rev >= i->attributes_rev && attributes_are_of_link(&a, &f) != attr_is_link(i))
         i = state_replace(fs, i);
     i = state_take(fs, i, file, true, rev);
+    if (file->mod_revision < i->mod_rev && rev >= i->mod_rev) /* the offline cache can be older than its response says */
+        rev = file->mod_revision;
     attr_take(fs, i, kv, rev);
+    if (i->view == VIEW_LINEARIZABLE)
+        await_in_plain_view(fs, i);
     return i;
 }
 
@@ -266,16 +293,18 @@ void attr_inherit(struct ino *heir, const struct ino *i)
     attributes_copy(&heir->attributes, &i->attributes);
     heir->file_id = i->file_id;
     heir->attributes_rev = i->attributes_rev;
+    heir->attributes_due_rev = i->attributes_due_rev;
+    heir->content_due_rev = i->content_due_rev;
     heir->attributes_known = i->attributes_known;
 }
 
-/* Copies the attributes to the retired inodes of the same file (sharing.h). */
-static void copy_to_retired(struct fs *fs, const struct ino *i, const struct ino *from)
+/* Copies the attributes to the retired inodes of the same file (sharing.h) whose content is of min_rev or later. */
+static void copy_to_retired(struct fs *fs, const struct ino *i, const struct ino *from, int64_t min_rev)
 {
     struct ino *old;
 
     TAILQ_FOREACH (old, &i->retirees, retiree) {
-        if (old->create_rev != i->create_rev)
+        if (old->create_rev != i->create_rev || old->mod_rev < min_rev)
             continue;
         attr_inherit(old, i);
         if (old != from)
@@ -311,8 +340,10 @@ void attr_written(struct fs *fs, enum ino_kind kind, struct slice key, struct sl
             continue;
         }
         attr_take(fs, i, message.len ? &written : NULL, rev);
-        copy_to_retired(fs, i, from);
-        if (i != from)
+        copy_to_retired(fs, i, from, 0);
+        if (i == from)
+            i->modes_changed_ns = 0;
+        else
             tell_attr(&fs->teller, i);
     }
 }
@@ -324,8 +355,9 @@ static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
     struct attributes a = {0};
     struct file_identity identity;
 
-    if (i->attributes_rev >= e->kv->mod_revision)
+    if (i->attributes_rev >= e->kv->mod_revision || i->content_due_rev > e->kv->mod_revision)
         return;
+    i->content_due_rev = e->kv->mod_revision;
     if (e->type == MVCCPB__EVENT__EVENT_TYPE__PUT)
         attributes_read(&a, e->kv, 0, &fs->arena);
     if (i->kind == INO_FILE && ((a.mode & S_IFMT) == S_IFLNK) != attr_is_link(i))
@@ -336,10 +368,13 @@ static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
         return;
     }
     i->attributes_known = a.rev && attributes_belong(&a, &f) && attributes_are_of_link(&a, &f) == attr_is_link(i);
+    if (e->kv->mod_revision > fs_watch_rev(fs) && i->cached_readers)
+        i->attributes_known = false; /* the readers may keep older content than these attributes are for */
     if (i->attributes_known) {
         retain(fs, i, e->kv);
         i->attributes_rev = e->kv->mod_revision;
-        copy_to_retired(fs, i, NULL);
+        copy_to_retired(fs, i, NULL, i->mod_rev);
+        torn_note_event(fs, i, e->kv->mod_revision);
     }
     tell_attr(&fs->teller, i);
 }
@@ -510,6 +545,8 @@ double state_attr_timeout(struct fs *fs, struct ino *i)
 
     if (i->kind == INO_DIR)
         return i->attributes_known && !attr_awaited_ns(fs, i) ? fs_entry_timeout(fs, i) : 0;
+    if (torn_is(fs, i))
+        return 0;
     return i->known && i->attributes_known && state_is_invalidated(fs, i) && !is_written && !has_reader_that_asks(i) ? CACHE_S : 0;
 }
 

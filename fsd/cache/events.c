@@ -2,6 +2,7 @@
 /* Subscribes the inode cache to the watch. */
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
+#include "fsd/cache/torn.h"
 
 /* Attribute events also arrive on their own watch. They are applied here too, because a watch reader may see this copy first. */
 static void on_events(struct fs *fs, const struct watch_batch *b)
@@ -10,6 +11,8 @@ static void on_events(struct fs *fs, const struct watch_batch *b)
         if (event_is_of_attributes(b->events[n]) && !b->events[n]->kv->part)
             attr_on_event(fs, b->events[n]);
     state_on_events(fs, b->files, b->file_count, b->is_cut);
+    if (!b->cut_rev)
+        (void)torn_request_progress(fs);
 }
 
 static void on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t cut_rev)
@@ -17,6 +20,20 @@ static void on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t co
     (void)cut_rev;
     for (size_t n = 0; n < count; n++)
         attr_on_event(fs, events[n]);
+    if (!fs->store->reports_sizes) /* raftd also reports the revision on the watch of the files */
+        (void)torn_request_progress(fs);
+}
+
+static void on_progress(struct fs *fs, int64_t rev)
+{
+    if (rev > fs->cache->progress_rev)
+        fs->cache->progress_rev = rev;
+}
+
+/* A resumed stream may get no progress notification before the next write. */
+static void on_open(struct fs *fs)
+{
+    fs->cache->torn_rev = 0;
 }
 
 /* An inotify watch on a file is attached to its inode. The inode therefore keeps its name, and loses only what was known of its key. */
@@ -55,6 +72,7 @@ static void forget_all(struct fs *fs)
         }
     }
     HASH_ITER (by_id, fs->table.ids, i, next) {
+        i->attributes_due_rev = i->content_due_rev = 0;
         if (i->kind == INO_DIR)
             i->attributes_rev = i->mod_rev = i->mod_time_ns = i->identity.seen.rev = 0;
         if (i->kind == INO_DIR && i->view->rev && i->linked)
@@ -67,7 +85,7 @@ static void forget_all(struct fs *fs)
 static void on_gap(struct fs *fs, const struct watch_gap *gap)
 {
     if (gap->is_restored) {
-        fs->cache->large_rev = 0;
+        fs->cache->large_rev = fs->cache->progress_rev = 0;
         forget_all(fs);
     } else {
         state_drop_all(fs);
@@ -80,9 +98,11 @@ static void on_established(struct fs *fs)
 }
 
 const struct subscriber cache_subscriber = {
+    .on_open = on_open,
     .on_established = on_established,
     .on_events = on_events,
     .on_attribute_events = on_attribute_events,
+    .on_progress = on_progress,
     .on_gap = on_gap,
     .on_permissions_changed = state_drop_all,
 };

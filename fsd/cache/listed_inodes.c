@@ -4,6 +4,7 @@
 #include "common/cleanup.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
+#include "fsd/cache/torn.h"
 #include "fsd/client/store.h"
 
 enum ino_kind listed_kind(const struct child *c)
@@ -113,6 +114,14 @@ struct ino *listed_take(struct fs *fs, const struct view *view, const Mvccpb__Ke
     return now;
 }
 
+/* A file with readers does not take newer content from a listing, so it must not take the attributes either. */
+static bool takes_attributes(const struct fs *fs, const struct listing *l, const struct child *c, const struct ino *i)
+{
+    if (c->value || i->attributes_rev >= l->rev || i->mod_rev < c->mod_rev)
+        return false;
+    return !i->attributes_known || torn_is(fs, i);
+}
+
 struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct listing *l, const struct child *c)
 {
     const Mvccpb__KeyValue kv = child_kv(c);
@@ -141,7 +150,7 @@ struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct list
     }
     if (c->dir)
         listed_take_directory(fs, i, l, child_component(l, c), &kv);
-    else if (!i->attributes_known && i->attributes_rev < l->rev)
+    else if (takes_attributes(fs, l, c, i))
         attr_take(fs, i, attributes_of(l, c, &stored), l->rev);
     if (!c->dir && i->linked && view_is_writable(i->view) && i->attributes_rev)
         open_file_observe(fs, key, ino_identity(i), i->attributes_rev);

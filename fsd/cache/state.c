@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 #include "fsd/cache/attr_state.h"
+#include "fsd/cache/torn.h"
 #include "fsd/client/revclock.h"
 #include "fsd/client/store.h"
 #include "fsd/client/watch.h"
@@ -451,9 +452,11 @@ struct ino *state_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv,
             return i;
     } else if (with_value) {
         i = learn(fs, i, kv);
+        torn_await_attributes(i, kv->mod_revision);
         tell_twin(fs, i, kv);
     } else {
         i = learn_without_value(fs, i, kv);
+        torn_await_attributes(i, kv->mod_revision);
     }
     i->known = state_is_fresh(fs, i->view, ino_key(i), rev);
     return i;
@@ -500,8 +503,12 @@ void state_moved_elsewhere(struct fs *fs, struct ino *i)
 /* In one view. */
 static void note_commit(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, struct blob *value, const struct ino *from)
 {
+    const struct file *f = file_find(&fs->table.files, ino_key(i));
+
     if (i->mod_rev > kv->mod_revision)
         return;
+    if (f) /* the commit may have found newer attributes than the watch has brought */
+        torn_await_attributes(i, f->attributes_rev);
     if (attr_was_link(i, kv) || is_recreated(i, kv)) {
         take_off(fs, i);
         expire_name(fs, ino_key(i), true);
@@ -635,8 +642,10 @@ static struct ino *learn_part(struct fs *fs, struct ino *i, const Mvccpb__KeyVal
     return i;
 }
 
-static void on_put(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, bool replaced)
+static void on_put(struct fs *fs, struct ino *i, const Mvccpb__Event *e, bool replaced)
 {
+    const Mvccpb__KeyValue *kv = e->kv;
+
     if (i->mod_rev >= kv->mod_revision) {
         return; /* ours, or read already */
     } else if (!i->create_rev && kv_is_empty_marker(kv)) {
@@ -649,6 +658,10 @@ static void on_put(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, boo
     } else {
         i = kv->part ? learn_part(fs, i, kv) : kv_lacks_value(kv) ? learn_size(fs, i, kv) : learn(fs, i, kv);
         i->known = i->view->local;
+        if (!e->keeps_attributes) {
+            torn_await_attributes(i, kv->mod_revision);
+            torn_note_event(fs, i, kv->mod_revision);
+        }
         tell_attr(&fs->teller, i);
     }
 }
@@ -681,7 +694,7 @@ static void reach_inodes(struct fs *fs, const Mvccpb__Event *e, bool removes)
             continue;
         ino_hold(i);
         if (e->type != MVCCPB__EVENT__EVENT_TYPE__DELETE)
-            on_put(fs, i, e->kv, replaces(e, i, removes));
+            on_put(fs, i, e, replaces(e, i, removes));
         else if (i->create_rev && i->mod_rev < e->kv->mod_revision)
             take_off(fs, i);
         ino_release(&fs->table, i);

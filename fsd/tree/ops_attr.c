@@ -9,6 +9,7 @@
 #include "fsd/cache/cached_value.h"
 #include "fsd/cache/readahead.h"
 #include "fsd/cache/state.h"
+#include "fsd/cache/torn.h"
 #include "fsd/client/permitted.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/page_cache.h"
@@ -169,18 +170,21 @@ static void reply_attr(struct op *op, bool keep)
 /* ---- asking for them ---- */
 
 static void ask_attr(struct op *op);
+static void on_found(struct op *op, struct ino *i);
 
 /* The inode that stands for the name by now may be another one: what is kept belongs to both, if it is the same file. */
 static void take_file(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *attributes)
 {
     struct fs *fs = op->fs;
     struct ino *named = op->ino->heir ? op->ino->heir : op->ino, *now;
+    bool is_stat_of_older;
 
     ino_hold(named); /* an heir loses its retirees, and their holds, if its file was replaced */
     now = attr_take_file(fs, named, kv, attributes, op->rev);
     ino_hold(now);
     ino_release(&fs->table, named);
-    if (now != op->ino && now->create_rev == op->ino->create_rev && !op->ino->removed)
+    is_stat_of_older = op->resolving.found == on_found && op->ino->mod_rev < now->mod_rev;
+    if (now != op->ino && now->create_rev == op->ino->create_rev && !op->ino->removed && !is_stat_of_older)
         attr_inherit(op->ino, now);
     ino_release(&fs->table, now); /* what nobody uses goes */
 }
@@ -212,6 +216,10 @@ static void on_attr(struct op *op, enum status st, struct slice answer)
         take_file(op, kv, txn_kv(r, 1));
     else
         state_absent(fs, i->view, ino_key(i), slice_of(NULL, 0), op->rev);
+    if (kv && torn_is(fs, i)) {
+        torn_read_again(op, ask_attr);
+        return;
+    }
     /* The kernel looks the name up again. But fstat(2) has none: who has it open hears of what he has. */
     if (i->identity.is_replaced || (watched_file_is(fs, i) && !i->view->local))
         op->resolving.found(op, i); /* this may be the fstat(2) in opendir(3), or precede an open that needs the kernel's one retry */
@@ -269,7 +277,7 @@ static bool is_known(const struct fs *fs, const struct ino *i)
     if (!i->view->shows_tree || !i->linked || (file_is_pending(f)))
         return !may_lag(fs, i);
     if (i->kind == INO_FILE)
-        return i->known && i->attributes_known && (i->value || !has_others_revision(i));
+        return i->known && i->attributes_known && !torn_is(fs, i) && (i->value || !has_others_revision(i));
     return i->attributes_known || !ino_key(i).len || permitted_is_partial(fs, ino_key(i)); /* the key of a root may be empty */
 }
 
@@ -321,6 +329,7 @@ void tree_getattr(struct op *op)
 {
     bool is_reused = read_reuse_for_getattr(&op->ino->read_reuse, op_pid(op), loop_now_ns(op->fs->loop));
 
+    is_reused = is_reused && !torn_is(op->fs, op->ino);
     if ((is_reused && op->ino->linked && !ino_is_open(op->ino)) || (op->fh && op->ino->kind == INO_FILE && op->fh->cached))
         on_found(op, op->ino);
     else

@@ -11,6 +11,7 @@
 #include "fsd/cache/cached_value.h"
 #include "fsd/cache/readahead.h"
 #include "fsd/cache/state.h"
+#include "fsd/cache/torn.h"
 #include "fsd/client/fence.h"
 #include "fsd/client/permitted.h"
 #include "fsd/inode/estale.h"
@@ -219,6 +220,10 @@ static void reply_open(struct op *op)
     open_retries_remove(&fs->ops->retries, op_pid(op));
     /* The kernel has checked only the inode that it named, and takes the file of a create request for a new one. */
     if ((o->wants_handle ? !o->made && !o->is_creator : i->id != o->checked_ino) && !caller_may_open(op, i, o->fi.flags)) {
+        op_fail(op, EACCES);
+        return;
+    }
+    if (!o->wants_handle && !(o->fi.flags & OPENED_BY_EXEC) && caller_has_lost_read_access(op, i, o->fi.flags)) {
         op_fail(op, EACCES);
         return;
     }
@@ -432,6 +437,13 @@ void op_open(struct op *op, bool just_read)
     if (writes && !i->removed && op_with_turn(fs, ino_key(i)) && op_with_turn(fs, ino_key(i)) != op) {
         op_set_file(op, NULL);
         op_take_file_turn(op, open_in_turn); /* what is being committed is what it opens */
+        return;
+    }
+    if (torn_is(fs, i) && !file_is_pending(f) && !opens_blindly(o->fi.flags)) {
+        if (just_read)
+            torn_read_again(op, fetch_value);
+        else
+            fetch_value(op);
         return;
     }
     /* What is here needs no question: a file not in the store yet, one that the watch keeps true, and one that has no name but lives on

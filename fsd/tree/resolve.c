@@ -13,6 +13,7 @@
 #include "fsd/cache/listed_inodes.h"
 #include "fsd/cache/readahead.h"
 #include "fsd/cache/state.h"
+#include "fsd/cache/torn.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/roles.h"
 #include "fsd/client/watch.h"
@@ -557,7 +558,7 @@ static bool is_told(struct op *op)
     told = read_reuse_for_lookup(&i->read_reuse, op_pid(op), loop_now_ns(fs->loop));
     if (i->read_reuse.may_skip_getattr)
         tell_attr_now(&fs->teller, i);
-    i->read_reuse.may_skip_getattr = told && i->kind == INO_FILE && !ino_is_open(i);
+    i->read_reuse.may_skip_getattr = told && i->kind == INO_FILE && !ino_is_open(i) && !torn_is(fs, i);
     read_reuse_count_lookup(&op->parent->read_reuse, told);
     if (told)
         op_set_ino(op, i);

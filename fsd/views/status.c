@@ -10,6 +10,7 @@
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
+#include "fsd/cache/torn.h"
 #include "fsd/client/blocked_calls.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/permitted.h"
@@ -191,7 +192,7 @@ static void print_pending(const struct status_query *t, struct buf *out)
     } rows[] = {
         {"quorum", !has_quorum(t)},
         {"requests", t->fs->ops->count > 1},
-        {"watch", !watch_has_heard(t->fs, t->rev)},
+        {"watch", !watch_has_heard(t->fs, t->rev) || (has_quorum(t) && torn_request_progress(t->fs))},
         {"invalidations", !notifier_is_done(t->fs->teller.notifier, t->fs->teller.last_repeated) ||
                               !notifier_is_done(t->fs->teller.notifier, t->fs->teller.last)},
         {"delayed-invalidations", !TAILQ_EMPTY(&t->fs->teller.waiting)},

@@ -11,7 +11,7 @@
 #include "raftd/node/node.h"
 
 /* Field numbers of WatchResponse and Event. */
-enum { WATCH_EVENTS = 11, EVENT_TYPE = 1, EVENT_KV = 2, EVENT_PREV = 3, EVENT_FILE_ID = 1000 };
+enum { WATCH_EVENTS = 11, EVENT_TYPE = 1, EVENT_KV = 2, EVENT_PREV = 3, EVENT_FILE_ID = 1000, EVENT_KEEPS_ATTRIBUTES = 1001 };
 
 #define SHARED_BYTES 65536u /* a new shared buffer starts beyond this size, because one unsent event keeps its whole buffer alive */
 #define SMALL_VALUE_BYTES_MAX 4096u
@@ -33,20 +33,28 @@ static bool is_large(const struct mvcc_kv *kv, unsigned extras)
     return bytes > SMALL_VALUE_BYTES_MAX && kv->key.len && kv->key.data[0];
 }
 
-/* The attribute key's own event comes on another watch, which is too late: a mount would show the new file through the old inode. */
-static uint64_t written_file_id(struct event_encoder *encoder, const struct mvcc_kv *file)
+/*
+ * The attribute key's own event comes on another watch, which is too late: a mount would show the new file through the old inode, or the
+ * new content with the old mode.
+ */
+static void encode_attribute_change(struct event_encoder *encoder, struct buf *out, const struct mvcc_kv *file)
 {
     struct mvcc *store = node_store(encoder->node);
     CLEANUP(buf_fini) struct buf key = {0};
     struct mvcc_kv kv;
     enum status st;
     uint64_t id;
+    bool is_kept;
 
     attributes_key(false, file->key, &key);
-    st = mvcc_was_left(store, buf_slice(&key), file->mod_rev) ? ST_NOT_FOUND : mvcc_get(store, buf_slice(&key), file->mod_rev, true, &kv);
+    is_kept = mvcc_was_left(store, buf_slice(&key), file->mod_rev);
+    st = is_kept ? ST_NOT_FOUND : mvcc_get(store, buf_slice(&key), file->mod_rev, true, &kv);
     id = st == ST_OK ? attributes_file_id(kv.value) : 0;
     encoder->is_unreadable |= st == ST_CORRUPT || st == ST_IO;
-    return id ? id : FILE_ID_UNCHANGED;
+    if (!is_kept && st == ST_NOT_FOUND)
+        is_kept = mvcc_get(store, buf_slice(&key), file->mod_rev - 1, false, &kv) == ST_NOT_FOUND;
+    wire_uint(out, EVENT_FILE_ID, id ? id : FILE_ID_UNCHANGED);
+    wire_bool(out, EVENT_KEEPS_ATTRIBUTES, is_kept);
 }
 
 static void encode_event(struct event_encoder *encoder, struct buf *out, unsigned format, const struct mvcc_event *e)
@@ -77,7 +85,7 @@ static void encode_event(struct event_encoder *encoder, struct buf *out, unsigne
         encoder->is_unreadable |= st == ST_CORRUPT || st == ST_IO;
     }
     if (extras & KV_ATTRIBUTES && !e->is_delete && kv.create_rev != kv.mod_rev && kv.key.len && kv.key.data[0])
-        wire_uint(out, EVENT_FILE_ID, written_file_id(encoder, &kv));
+        encode_attribute_change(encoder, out, &kv);
     wire_close(out, opened);
 }
 

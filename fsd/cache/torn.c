@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/cache/torn.h"
+
+#include <errno.h>
+
+#include "fsd/cache/state.h"
+#include "fsd/client/watch.h"
+
+static bool lacks_attributes(const struct fs *fs, const struct ino *i)
+{
+    if (i->attributes_due_rev <= i->attributes_rev)
+        return false;
+    return !i->attributes_known || i->attributes_due_rev > fs->cache->progress_rev;
+}
+
+static bool lacks_content(const struct fs *fs, const struct ino *i)
+{
+    return i->content_due_rev > i->mod_rev && i->content_due_rev > fs_watch_rev(fs) && i->content_due_rev > fs->cache->progress_rev;
+}
+
+bool torn_is(const struct fs *fs, const struct ino *i)
+{
+    return i->kind == INO_FILE && i->linked && (lacks_attributes(fs, i) || lacks_content(fs, i));
+}
+
+void torn_await_attributes(struct ino *i, int64_t rev)
+{
+    if (rev > i->attributes_due_rev)
+        i->attributes_due_rev = rev;
+}
+
+void torn_note_event(struct fs *fs, const struct ino *i, int64_t rev)
+{
+    if (i->attributes_known && torn_is(fs, i) && rev > fs->cache->torn_rev)
+        fs->cache->torn_rev = rev;
+}
+
+bool torn_request_progress(struct fs *fs)
+{
+    if (!fs_watch_is_up(fs) || fs->cache->torn_rev <= fs->cache->progress_rev)
+        return false;
+    watch_ask_progress(fs);
+    return true;
+}
+
+void torn_read_again(struct op *op, op_go_fn read)
+{
+    if (loop_now_ns(op->fs->loop) >= op_expiry_ns(op)) {
+        op_fail(op, ETIMEDOUT);
+        return;
+    }
+    op->linearizable = true; /* the offline cache would give the same response again */
+    read(op);
+}

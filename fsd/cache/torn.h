@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A file's content and its attributes arrive on different watches, in either order, and the connection can break between them. An inode
+ * is torn while it may have the content of one revision and the attributes of another. A stat or an open then reads both from the store.
+ *
+ * An inode stops being torn with the other event, with a response that has both keys, or with a progress notification. raftd says in an
+ * event that its revision has kept the attributes, so most changes tear nothing.
+ */
+#ifndef FSD_CACHE_TORN_H
+#define FSD_CACHE_TORN_H
+
+#include "fsd/client/op.h"
+
+bool torn_is(const struct fs *fs, const struct ino *i);
+/* Records that the inode has new content, and that its attributes may have changed at any revision up to rev. */
+void torn_await_attributes(struct ino *i, int64_t rev);
+/* Call it after an event of revision rev has changed the inode. */
+void torn_note_event(struct fs *fs, const struct ino *i, int64_t rev);
+/* Requests a progress notification if an event has torn an inode since the last one, and returns whether that is so. */
+bool torn_request_progress(struct fs *fs);
+/* Repeats a read of op->ino that an event has overtaken, or fails op at its deadline. */
+void torn_read_again(struct op *op, op_go_fn read);
+
+#endif

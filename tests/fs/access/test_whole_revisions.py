@@ -1,0 +1,108 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A revision that changes a file's content and its mode is never seen in part, on raftd or etcd, although it arrives as two events."""
+
+import contextlib
+import os
+
+import h2c
+import pytest
+import raftctl
+from access.local_users import run_as_user
+from conftest import read, wait_until
+from gateway import Gateway
+
+PUBLIC, SECRET = (b"for everybody", 0o664), (b"secret", 0o600)
+UNKNOWN = 2  # a gRPC code
+WATCH_ID, EVENTS = 2, 11  # fields of WatchResponse
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+
+
+class HalfWatch(Gateway):
+    """Once `passes` is set, the watch delivers only the events of "content", of "attributes" or of "nothing", and no progress."""
+
+    passes = None
+    has_passed = False
+    _watch = None  # the ID of its HTTP/2 stream
+
+    def _forward_responses(self, client, server, lock, lost):
+        unsent = b""
+        for head, payload in self._frames(server):
+            if head[3] != h2c.DATA or head[5:] != self._watch or not self.passes:
+                with lock:
+                    client.sendall(head + payload)
+                continue
+            unsent += payload
+            while len(unsent) >= (size := 5 + int.from_bytes(unsent[1:5], "big")):
+                message, unsent = unsent[:size], unsent[size:]
+                fields = h2c.parse(message[5:])
+                if EVENTS in fields and self.passes == ("attributes" if WATCH_ID in fields else "content"):
+                    with lock:
+                        client.sendall(size.to_bytes(3, "big") + head[3:] + message)
+                    self.has_passed = True
+
+    def _frames(self, sock):
+        for head, payload in super()._frames(sock):
+            yield head, payload
+            if head[3] == h2c.HEADERS and not self._watch and sock in self.clients() and self.calls[-1].endswith("Watch/Watch"):
+                self._watch = head[5:]
+
+
+@pytest.fixture
+def publish(store, prefix, tmp_path):
+    def run(content, mode):
+        (tmp_path / "f").write_bytes(content)
+        (tmp_path / "f").chmod(mode)
+        raftctl.run(store, "publish", tmp_path, f"{prefix}app")
+
+    tmp_path.chmod(0o755)
+    return run
+
+
+def check_whole(mount):
+    assert "secret" not in run_as_user(mount, "cat app/f")
+    with contextlib.suppress(OSError):
+        found = os.stat(mount.at("app/f"))
+        assert (found.st_size, found.st_mode & 0o777) in [(len(content), mode) for content, mode in (PUBLIC, SECRET)]
+
+
+@pytest.mark.parametrize("fails_reads", [True, False])
+@pytest.mark.parametrize(("half", "old", "new"), [("content", PUBLIC, SECRET), ("attributes", SECRET, PUBLIC)])
+def test_half_a_revision_shows_no_secret(store, mount_on, publish, half, old, new, fails_reads):
+    publish(*old)
+    with HalfWatch(store.leader().client_port) as proxy:
+        mount = mount_on(None, "allow_other", source=proxy.url)
+        mount.wait_idle()
+        assert read(mount.at("app/f")) == old[0]
+        proxy.passes = half
+        publish(*new)
+        wait_until("one event has passed", lambda: proxy.has_passed)
+        mount.pending()  # its response follows the event
+        mount.wait_idle(ignore=["watch", "delayed-invalidations"])
+        with proxy.refusing("KV/Txn", UNKNOWN, "no") if fails_reads else contextlib.nullcontext():
+            check_whole(mount)
+
+
+def test_a_linearizable_read_shows_no_secret_in_the_plain_tree(store, mount_on, publish):
+    publish(*PUBLIC)
+    with HalfWatch(store.leader().client_port) as proxy:
+        mount = mount_on(None, "allow_other", source=proxy.url)
+        mount.wait_idle()
+        assert read(mount.at("app/f")) == PUBLIC[0]
+        proxy.passes = "nothing"
+        publish(*SECRET)
+        assert read(mount.linearizable("app/f")) == SECRET[0]
+        check_whole(mount)
+
+
+def test_a_whole_revision_is_read_without_the_store(store, mount_on, publish):
+    publish(*PUBLIC)
+    with Gateway(store.leader().client_port) as proxy:
+        mount = mount_on(None, "allow_other", source=proxy.url)
+        mount.wait_idle()
+        assert read(mount.at("app/f")) == PUBLIC[0]
+        for content, mode in SECRET, (b"another secret", 0o600), (b"another secret", 0o640):
+            publish(content, mode)
+            mount.wait_idle(ignore=["delayed-invalidations"])
+            with proxy.refusing("KV/Txn", UNKNOWN, "no"):
+                assert read(mount.at("app/f")) == content
