@@ -533,7 +533,7 @@ static bool has_reader_that_asks(const struct ino *i)
     const struct fh *fh;
 
     TAILQ_FOREACH (fh, &i->readers, link)
-        if (!fh->cached || !fh->pages.is_trusted || i->kernel_size.most > i->size)
+        if (!fh->cached || !fh->pages.is_trusted || i->is_shrinking || i->kernel_size.most > i->size)
             return true;
     return false;
 }
@@ -561,11 +561,25 @@ static uint64_t generated_size(const struct ino *i)
     return i->size;
 }
 
+/* Returns whether the kernel may still have the last page from before an append, whose padding a larger size would turn into data. */
+static bool is_growing(const struct fs *fs, const struct ino *i)
+{
+    return i->cached_readers && !notifier_is_done(fs->teller.notifier, i->grown);
+}
+
+void state_protect_pages(struct fs *fs, struct ino *i)
+{
+    if (is_growing(fs, i) && i->kernel_size.least > i->size_before)
+        tell_attr_now(&fs->teller, i);
+}
+
 uint64_t state_size(const struct fs *fs, const struct ino *i)
 {
     if (!i->view->shows_tree)
         return generated_size(i);
-    return i->cached_readers && !notifier_is_done(fs->teller.notifier, i->grown) ? i->size_before : i->size;
+    if (!is_growing(fs, i))
+        return i->size;
+    return i->kernel_size.least > i->size_before ? i->kernel_size.least : i->size_before; /* never undo an extension */
 }
 
 static void note_reported_size(struct ino *i, uint64_t size)
@@ -620,5 +634,6 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
         ret_attr->st_size = (off_t)i->pin->value->len;
         ret_attr->st_mtim = i->pin->attr.st_mtim; /* the kernel drops its pages when this changes */
     }
+    state_protect_pages(fs, i);
     note_reported_size(i, (uint64_t)ret_attr->st_size);
 }

@@ -57,6 +57,8 @@ uid_t attr_uid(const struct fs *fs, const struct attributes *stored);
 void attr_fill_owner(const struct fs *fs, const struct ino *i, const struct attributes *stored, struct stat *ret_attr);
 /* Returns the size that matches the kernel's cached pages. */
 uint64_t state_size(const struct fs *fs, const struct ino *i);
+/* Call it before a reply with that size. The kernel then ignores a size whose extension may not have dropped the last page yet. */
+void state_protect_pages(struct fs *fs, struct ino *i);
 /* Returns how long the kernel may cache the attributes, in seconds. */
 double state_attr_timeout(struct fs *fs, struct ino *i);
 /* Fills the attributes that stat(2) shows. */

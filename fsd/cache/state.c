@@ -204,16 +204,19 @@ static void let_grow(struct fs *fs, struct ino *i, struct blob *value, int64_t r
     TAILQ_FOREACH (fh, &i->readers, link) {
         if (fh->rev >= rev || !only_grows(fh, value))
             continue;
+        fh->pages.has_grown |= !fh->cached && value->len > blob_slice(fh->value).len;
         fh_set_value(fh, value, rev);
     }
     if (i->pin && i->pin->rev < rev && slice_has_prefix(blob_slice(value), blob_slice(i->pin->value)))
         page_pin_move(i->pin, value, rev);
     if (!i->cached_readers)
         return;
+    i->page_rev = 0;
+    if (i->is_shrinking)
+        return;
     if (notifier_is_done(fs->teller.notifier, i->grown))
         i->size_before = i->size;
     i->grown = tell_pages(&fs->teller, i);
-    i->page_rev = 0;
 }
 
 /* The file has a new value. Its readers, through this inode or one that was retired, keep what they have or see it grow. */

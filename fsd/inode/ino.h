@@ -68,6 +68,7 @@ struct ino {
     uint64_t size_before;     /* it has grown under them: the size until the kernel has dropped the last page of before */
     uint64_t grown;           /* the notice about that */
     struct size_range kernel_size;
+    bool is_shrinking;        /* the kernel may have a larger size than the cached readers (page_reads.h) */
     uint64_t extension;       /* the last notice that raises the kernel's size (fsd/tree/sized_reply.h) */
     uint64_t direct_notices;  /* the number of invalidations that have bypassed the teller's queue */
     int64_t changed_ns;       /* when the inode last went from one revision to another; 0: never */

@@ -9,6 +9,10 @@
  *   short page read corrects it, unless an invalidation overtakes that read.
  * - A page read that could give a wrong result is refused with EINVAL, on which programs fall back to read(2).
  *
+ * A read(2) through the page cache cannot fall back, and returns zeros if the kernel's size is too large. An inode whose first cached
+ * reader may find such a size is shrinking, until a page read shows that the kernel has corrected it. Meanwhile it gets no invalidation,
+ * which would make the kernel ignore the correction. It needs none, because the kernel caches neither its attributes nor its last page.
+ *
  * A page fault cannot fall back, and its request looks the same. But the kernel asks three times for the page of a fault, and only twice
  * for that of a splice. So the third request for a page is always served. So is the request of a second thread, because the faults of
  * several threads interleave.

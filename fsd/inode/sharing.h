@@ -21,7 +21,7 @@ struct open_case {
     bool writes;     /* or truncates */
     bool is_watched; /* by inotify, perhaps, so the file has to keep its inode */
     bool linked;     /* its name leads to this inode */
-    bool known;      /* its value is in memory, and the kernel has no pages from before an append */
+    bool known;      /* its value is in memory */
     bool awaited;    /* the retry of a writer's open is expected */
     bool written;    /* it is open for writing on this mount */
     bool cached;     /* it has page cache readers */

@@ -114,12 +114,14 @@ static bool has_direct_reader(const struct ino *i)
 
 void tell_attr(struct teller *t, struct ino *i)
 {
-    if ((i->lookups || i->id == INO_ROOT) && !has_direct_reader(i))
+    if ((i->lookups || i->id == INO_ROOT) && !has_direct_reader(i) && !i->is_shrinking)
         i->notice = queue(t, NOTICE_ATTR, i->id, slice_of(NULL, 0));
 }
 
 void tell_attr_now(struct teller *t, struct ino *i)
 {
+    if (i->is_shrinking)
+        return;
     i->direct_notices++;
     notifier_deliver(t->notifier, NOTICE_ATTR, i->id); /* it takes no lock of a page or a directory */
 }

@@ -26,9 +26,9 @@
  * The kernel names a handle for a read or a seek, but not for fstat(2). In that case, returns the writer that the caller opened last,
  * which has the newest revision of its writers.
  */
-static const struct fh *asking_writer(const struct op *op)
+static struct fh *asking_writer(const struct op *op)
 {
-    const struct fh *fh, *last = NULL;
+    struct fh *fh, *last = NULL;
 
     if (op->fh)
         return op->fh->file ? op->fh : NULL;
@@ -119,8 +119,13 @@ static bool reads_past_the_cache(const struct op *op)
 static uint64_t visible_size(struct op *op)
 {
     const struct ino *i = op->ino;
-    const struct fh *writer = asking_writer(op);
+    struct fh *writer = asking_writer(op);
 
+    if (writer && !op->fh && writer->pages.has_looked_up) {
+        writer->pages.has_looked_up = !op_pid(op); /* the lookups of unknown callers cannot be matched with their stats */
+        if (i->linked && i->value && i->mod_rev > writer->rev)
+            return written_size(writer->file, i->value);
+    }
     if (writer)
         return written_size(writer->file, size_base(op, writer));
     if (op->fh && !op->fh->cached)
@@ -143,6 +148,13 @@ static uint64_t generated_size(const struct op *op)
     return size || op->fh ? size : state_size(op->fs, op->ino);
 }
 
+static bool is_stat_of_cached_content(const struct op *op)
+{
+    if (op->fh || !op->ino->cached_readers || asking_writer(op))
+        return false;
+    return ino_is_current(op->ino) || !reads_past_the_cache(op);
+}
+
 /* keep: unless it changes. Not what a setattr says: the kernel believes that, whatever it was told since it asked. */
 static void reply_attr(struct op *op, bool keep)
 {
@@ -156,6 +168,9 @@ static void reply_attr(struct op *op, bool keep)
         page_cache_note_size(op, (uint64_t)a.st_size);
     } else if (op->ino->kind == INO_FILE) {
         a.st_size = (off_t)(op->ino->view->shows_tree ? visible_size(op) : generated_size(op));
+        if (keep && is_stat_of_cached_content(op) && sized_reply_append(op, &a))
+            return;
+        state_protect_pages(op->fs, op->ino);
         grown = watched_file_keeps_pin(op, &a) ? NULL : page_cache_note_size(op, (uint64_t)a.st_size);
         a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
     }
@@ -290,10 +305,21 @@ void op_find_attributes(struct op *op, void (*found)(struct op *op, struct ino *
         ask_attr(op);
 }
 
+static void find_again(struct op *op)
+{
+    if (torn_is(op->fs, op->ino))
+        op_find_attributes(op, on_found);
+    else
+        on_found(op, op->ino);
+}
+
 static void on_found(struct op *op, struct ino *i)
 {
     (void)i;
-    reply_attr(op, true);
+    if (page_cache_delays_stat(op))
+        op_pause_until(op, loop_now_ns(op->fs->loop) + NS_PER_MS, find_again);
+    else
+        reply_attr(op, true);
 }
 
 /* A new op on an inode; NULL: it was answered. */

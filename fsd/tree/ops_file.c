@@ -41,7 +41,7 @@ static enum open_how judge_open(const struct fs *fs, const struct ino *i, int fl
     struct open_case c = {.writes = opening_changes(flags),
                           .is_watched = watched_file_is(fs, i),
                           .linked = i->linked,
-                          .known = i->value && notifier_is_done(fs->teller.notifier, i->grown),
+                          .known = i->value != NULL,
                           .awaited = open_retries_pending(&fs->ops->retries, ino_key(i), loop_now_ns(fs->loop)),
                           .written = f && !TAILQ_EMPTY(&f->handles),
                           .cached = i->cached_readers};
@@ -53,7 +53,7 @@ static enum open_how judge_open(const struct fs *fs, const struct ino *i, int fl
 static bool joins_retired_readers(const struct fs *fs, const struct ino *i, int flags)
 {
     return !i->linked && !i->file && i->value && !opening_changes(flags) && !fs->options.inotify &&
-           notifier_is_done(fs->teller.notifier, i->grown);
+           (i->follows || notifier_is_done(fs->teller.notifier, i->grown));
 }
 
 /*
@@ -123,7 +123,8 @@ static struct fh *fh_open(struct op *op)
     /* Closing any descriptor releases the fcntl(2) locks of its process, including locks taken later, and only FLUSH reports that. */
     if (!view_is_writable(i->view))
         file_info_skip_flush(fi);
-    i->cached_readers += fh->cached;
+    if (fh->cached)
+        page_cache_add_reader(fs, i);
     if (fh->writable) {
         fh->value = blob_ref(i->value);
         fh->kernel_ino = o->wants_handle ? i : ino_by_id(&fs->table, o->checked_ino);
@@ -169,7 +170,7 @@ void fh_close(struct fs *fs, struct fh *fh)
 
     page_cache_settle(fs, fh);
     if (fh->cached)
-        i->cached_readers--;
+        page_cache_remove_reader(fs, i);
     if (fh->file)
         leave_file(fs, fh);
     else

@@ -22,6 +22,59 @@ static const struct fh *page_owner(const struct fh *fh)
     return fh->cached || !fh->ino->cached_readers ? fh : ino_cached_reader(fh->ino);
 }
 
+void page_cache_add_reader(struct fs *fs, struct ino *i)
+{
+    if (i->cached_readers++)
+        return;
+    i->grown = 0; /* the open drops the pages from before an append */
+    if (i->lookups && i->kernel_size.most > i->value->len) {
+        tell_attr_now(&fs->teller, i);
+        i->is_shrinking = true;
+    }
+}
+
+static void end_shrinking(struct fs *fs, struct ino *i)
+{
+    if (i->is_shrinking)
+        sized_replies_resume(fs);
+    i->is_shrinking = false;
+}
+
+void page_cache_remove_reader(struct fs *fs, struct ino *i)
+{
+    if (!--i->cached_readers)
+        end_shrinking(fs, i);
+}
+
+/* Returns until when an extension has to wait for the new readers of a shrinking inode, or 0. own is the caller's handle, or NULL. */
+static int64_t shrinking_until(const struct ino *i, const struct fh *own)
+{
+    const struct fh *fh;
+    int64_t until_ns = 0;
+
+    if (!i->is_shrinking || i->kernel_size.least >= i->size)
+        return 0;
+    TAILQ_FOREACH (fh, &i->readers, link) {
+        bool is_callers = fh == own || (own && own->pid && own->pid == fh->pid);
+        if (fh->cached && !fh->pages.is_blocked && !is_callers)
+            until_ns = fh->opened_ns + STARTING_NS;
+    }
+    return until_ns;
+}
+
+bool page_cache_delays_stat(const struct op *op)
+{
+    const struct fh *fh, *own = NULL;
+    int64_t now = loop_now_ns(op->fs->loop);
+
+    if (op->fh || !op->ino->is_shrinking || now >= op->begun_ns + BLOCKED_NS_MAX)
+        return false;
+    TAILQ_FOREACH (fh, &op->ino->readers, link)
+        if (fh->pid == op_pid(op) && !fh->pages.is_blocked)
+            own = fh;
+    return now < shrinking_until(op->ino, own);
+}
+
 bool page_cache_may_extend(const struct fh *fh)
 {
     if (fh->ino->pin && !fh->writable && fh->ino->pin->rev != fh->rev)
@@ -50,7 +103,7 @@ static int64_t after_writer(const struct fh *fh, const struct fh *writer, int64_
 int64_t page_cache_blocked_until(const struct fs *fs, const struct fh *fh)
 {
     const struct fh *other;
-    int64_t now = loop_now_ns(fs->loop), until_ns = 0;
+    int64_t now = loop_now_ns(fs->loop), until_ns = shrinking_until(fh->ino, fh);
 
     if (fh->truncates)
         TAILQ_FOREACH (other, &opened_inode(fh)->readers, link)
@@ -230,6 +283,8 @@ bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t siz
         watched_file_read_pages(fh, c.offset);
     owner.fh = (uintptr_t)page_owner(fh);
     note_pages(fh_of(&owner), c.offset + c.bytes);
+    if (c.offset + c.bytes > size_of(fh_of(&owner)) || fh->ino->kernel_size.most <= size_of(fh_of(&owner)))
+        end_shrinking(fs, fh->ino);
     content = fh->ino->pin ? fh->ino->pin->value : coming_content(fh_of(&owner));
     if (!content) {
         fh->ops->read(req, &owner, size, off);

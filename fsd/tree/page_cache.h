@@ -16,6 +16,11 @@ static inline bool page_cache_has_own_size(const struct ino *i, int32_t pid)
     return pid || !i->cached_readers;
 }
 
+/* Count a handle that reads the inode's value through the page cache. */
+void page_cache_add_reader(struct fs *fs, struct ino *i);
+void page_cache_remove_reader(struct fs *fs, struct ino *i);
+/* Returns whether a getattr has to wait, because its extension could make the kernel ignore the size that a new reader is being told. */
+bool page_cache_delays_stat(const struct op *op);
 /* Returns whether the handle has content to read, and raising the kernel's size to that content's harms no other handle. */
 bool page_cache_may_extend(const struct fh *fh);
 /*

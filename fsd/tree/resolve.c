@@ -440,6 +440,15 @@ void fs_count_lookup(struct fs *fs, struct ino *i)
     i->lookups++;
 }
 
+/* A writer's fstat(2) gives the size of its own revision, but its stat(2) below .linearizable/ must give the newest. */
+static void note_lookup_by_writer(const struct op *op, const struct ino *i)
+{
+    struct fh *fh;
+
+    TAILQ_FOREACH (fh, &i->writers, ino_link)
+        fh->pages.has_looked_up |= fh->pid == op_pid(op);
+}
+
 void op_reply_entry(struct op *op, struct ino *i, bool keep)
 {
     struct fuse_entry_param e = {0};
@@ -447,6 +456,8 @@ void op_reply_entry(struct op *op, struct ino *i, bool keep)
     open_retries_postpone(&op->fs->ops->retries, ino_key(i), op_pid(op), op->begun_ns, loop_now_ns(op->fs->loop));
     if (attr_is_link(i))
         open_retries_pass_link(&op->fs->ops->retries, op_pid(op));
+    if (i->view == VIEW_LINEARIZABLE)
+        note_lookup_by_writer(op, i);
     i = watched_file_look_up(op, i);
     e.ino = i->id;
     state_fill_attr(op->fs, i, &e.attr);

@@ -131,19 +131,40 @@ void sized_reply_open(struct op *op, const struct fuse_file_info *fi)
     op_end(op);
 }
 
+static void enqueue_attr(struct op *op, const struct stat *attr)
+{
+    struct sized_reply *r = mem_alloc(sizeof *r);
+
+    *r = (struct sized_reply){.req = op->req, .attr = *attr};
+    fuse_req_interrupt_func(op->req, NULL, NULL);
+    enqueue(&op->fs->tree->sized_replies, r, op->ino);
+}
+
+bool sized_reply_append(struct op *op, const struct stat *attr)
+{
+    struct sized_replies *all = &op->fs->tree->sized_replies;
+    const struct fh *fh = ino_cached_reader(op->ino);
+    struct stat grown = *attr;
+
+    if (is_too_small(fh))
+        extend(all, fh);
+    else if (notifier_is_done(all->notifier, op->ino->extension))
+        return false;
+    grown.st_size = (off_t)fh->value->len;
+    grown.st_blocks = (grown.st_size + S_BLKSIZE - 1) / S_BLKSIZE;
+    page_cache_note_size(op, fh->value->len);
+    enqueue_attr(op, &grown);
+    op_end(op);
+    return true;
+}
+
 /* The extension also makes the kernel ignore the replies with the handle's earlier size that it has yet to apply. */
 void sized_reply_attr(struct op *op, const struct fh *fh, const struct stat *attr)
 {
-    struct sized_replies *all = &op->fs->tree->sized_replies;
-    struct sized_reply *r;
-
     /* A needless extension would make the kernel ignore this reply too, and keep too large a size for the readers of its pages. */
     if (fh->ino->cached_readers ? is_too_small(fh) : page_cache_may_extend(fh)) {
-        r = mem_alloc(sizeof *r);
-        *r = (struct sized_reply){.req = op->req, .attr = *attr};
-        fuse_req_interrupt_func(op->req, NULL, NULL);
-        extend(all, fh);
-        enqueue(all, r, fh->ino);
+        extend(&op->fs->tree->sized_replies, fh);
+        enqueue_attr(op, attr);
     } else {
         fuse_reply_attr(op->req, attr, 0);
     }

@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Helpers for calls that block because the store does not respond."""
 
+import concurrent.futures
+import contextlib
+import os
 import pathlib
 
-from conftest import read
+from conftest import read, wait_until
 
 TIMEOUT = 1.5  # in seconds, for the mounts whose calls must time out
 LATE_SECONDS = 20  # on the virtual clock; the kernel may repeat a request that has timed out
@@ -24,3 +27,18 @@ def is_in_fuse_request(thread_id):
     if b"set_signals" in function:  # User-Mode Linux names it for every waiting thread
         return b"request_wait_answer" in read(f"/proc/self/task/{thread_id}/stack")
     return function.startswith((b"request_wait_answer", b"fuse"))
+
+
+@contextlib.contextmanager
+def blocked_invalidation(mount, proxy, keys):
+    """Makes an invalidation wait for the lock of the new directory slow, in which the CountingProxy holds a symlink(2)."""
+    keys.put(b"slow/old", b"")
+    mount.wait_idle(ignore=["delayed-invalidations"])
+    os.stat(mount.at("slow/old"))
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, proxy.holding(containing=b"a held target") as wait_held:
+        call = pool.submit(os.symlink, "a held target", mount.at("slow/link"))
+        wait_held()
+        keys.put(b"slow/new", b"")
+        wait_until("the invalidation waits", lambda: "invalidations" in mount.pending())
+        yield
+    call.result()

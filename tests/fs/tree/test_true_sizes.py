@@ -1,12 +1,39 @@
 # SPDX-License-Identifier: Apache-2.0
 """The size that stat(2) reports, and the one at which the kernel ends reads and mappings, are those of a revision."""
 
+import concurrent.futures
 import os
+import subprocess
+import sys
 
+import mounts
 import pytest
-from conftest import read, write
+import tiers
+from call_counts import CountingProxy
+from conftest import PATIENT, meanwhile, read, rounds, sh, write
+from stalls import blocked_invalidation
 
 LOG, LINE = b"an old line..\n" * 1000, b"new line\n"
+BUSY = ["requests", "invalidations", "delayed-invalidations"]
+
+MAP_AFTER_PAUSE = """
+import mmap, os, sys
+fd = os.open(sys.argv[1], os.O_RDONLY)
+input("open\\n")
+print(mmap.mmap(fd, 0, prot=mmap.PROT_READ)[-1:])
+"""
+MAP_OFTEN = """
+import mmap, sys
+for _ in range(int(sys.argv[2])):
+    with open(sys.argv[1], "rb") as file, mmap.mmap(file.fileno(), 0, flags=mmap.MAP_PRIVATE) as data:
+        assert data[-1:] == b"\\n"
+"""
+READ_OFTEN = """
+import sys
+for _ in range(int(sys.argv[2])):
+    with open(sys.argv[1], "rb") as file:
+        assert (data := file.read()) in (b"one\\n", b"one\\ntwo\\n"), data
+"""
 
 
 def append(path, data):
@@ -27,3 +54,67 @@ def test_a_delta_gives_a_file_that_was_only_listed_its_whole_size(mount, there, 
     change(there.at("log"), LINE)
     mount.wait_idle()
     assert os.lstat(mount.at("log")).st_size == len(read(there.at("log")))
+
+
+@pytest.fixture
+def proxy(store, clock):
+    with CountingProxy(store.leader().client_port, clock) as proxy:
+        yield proxy
+
+
+@pytest.mark.parametrize("mode", ["rb", "ab"])
+def test_a_linearizable_stat_shows_an_append_to_an_open_file(mount_on, proxy, keys, mode):
+    keys.put(b"log", LINE)
+    mount = mount_on(None, source=proxy.url)
+    with open(mount.linearizable("log"), mode), blocked_invalidation(mount, proxy, keys):
+        keys.put(b"log", 2 * LINE)
+        mount.wait_idle(ignore=BUSY)
+        assert os.stat(mount.linearizable("log")).st_size == 2 * len(LINE)
+
+
+def test_an_append_that_overtakes_an_fstat_can_be_mapped(mount_on, proxy, keys):
+    keys.put(b"log", 400 * LINE)
+    mount = mount_on(None, source=proxy.url)
+    mount.wait_idle()
+    command = [sys.executable, "-c", MAP_AFTER_PAUSE, mount.linearizable("log")]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as program:
+        program.stdout.readline()
+        with proxy.holding(containing=b"\0log") as wait_held:
+            program.stdin.write(b"\n")
+            wait_held()
+            keys.put(b"log", 500 * LINE)
+            mount.wait_idle(ignore=["requests", "delayed-invalidations"])
+        assert (program.stdout.read(), program.wait()) == (b"b'\\n'\n", 0)
+
+
+def run_readers(script, path, count):
+    command = [sys.executable, "-c", script, path, str(rounds(count))]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        assert list(pool.map(subprocess.call, 3 * [command])) == 3 * [0]
+
+
+@pytest.mark.parametrize("options", ["rw", "inotify"])
+def test_a_growing_file_is_mapped(store, mount_on, there, options):
+    def grow():
+        for _ in range(50):
+            append(there.at("log"), 400 * LINE)
+        sh("echo >new; mv new log", cwd=there.path)
+
+    write(there.at("log"), LINE)
+    mount = mount_on(store.leader(), options)
+    with meanwhile(grow):
+        run_readers(MAP_OFTEN, mount.at("log"), tiers.size(1000, 10000))
+
+
+@pytest.mark.parametrize("has_pids", [True, pytest.param(False, marks=pytest.mark.skipif(os.geteuid() != 0, reason="needs root"))])
+def test_a_file_that_shrinks_and_grows_never_ends_in_zeros(raftfs, store, prefix, keys, tmp_path, has_pids):
+    def rewrite():
+        keys.put(b"f", b"one\n")
+        keys.put(b"f", b"one\ntwo\n")
+
+    (contained := tmp_path / "contained").write_text(f'#!/bin/sh\nexec unshare --pid --fork --kill-child {raftfs} "$@"\n')
+    contained.chmod(0o755)
+    rewrite()
+    program = raftfs if has_pids else str(contained)
+    with mounts.Mount(program, store.leader().client_url, [f"prefix={prefix}", PATIENT]) as mount, meanwhile(rewrite):
+        run_readers(READ_OFTEN, mount.at("f"), tiers.size(3000, 30000))
