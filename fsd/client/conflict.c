@@ -27,6 +27,8 @@ static int64_t draw_pause_ns(const struct op *op, int64_t now_ns)
     limit_ns = shorter(factor * (request_ns > REQUEST_NS_MIN ? request_ns : REQUEST_NS_MIN), limit_ns);
     if (!op->idle_timeout_ns)
         limit_ns = shorter(limit_ns, (op->deadline_ns - now_ns) / 2);
+    else if (conflict_locks_directory(op))
+        limit_ns = shorter(limit_ns, op->begun_ns + CONFLICT_LOCKED_NS_MAX - now_ns);
     return limit_ns > 0 ? (int64_t)(rng_seed_from_system() % (uint64_t)limit_ns) : 0;
 }
 
@@ -65,5 +67,8 @@ bool conflict_pauses(struct op *op, op_go_fn go)
 
 bool conflict_is_hopeless(const struct op *op)
 {
-    return op->idle_timeout_ns && op->conflicts > 1 && loop_now_ns(op->fs->loop) - op->begun_ns > RETRYING_NS_MAX;
+    int64_t limit_ns = conflict_locks_directory(op) ? CONFLICT_LOCKED_NS_MAX : RETRYING_NS_MAX;
+    bool has_retried = op->conflicts > 1 || (op->parent && op->attempts > 2); /* the removal of an open file counts no conflicts */
+
+    return op->idle_timeout_ns && has_retried && loop_now_ns(op->fs->loop) - op->begun_ns > limit_ns;
 }

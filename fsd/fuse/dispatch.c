@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "fsd/cache/attr_state.h"
+#include "fsd/cache/state.h"
 #include "fsd/fuse/view_guard.h"
 #include "fsd/inode/commit.h"
 #include "fsd/locks/locks.h"
@@ -103,6 +104,14 @@ static void reply_last_attributes(struct op *op)
     op_end(op);
 }
 
+/* Returns whether the kernel may have reached a removed file through a name whose invalidation waits for the lock of a directory. */
+static bool has_outdated_name(const struct fs *fs, const struct ino *i)
+{
+    bool is_blocked = fs->teller.blocked_ns && !state_is_invalidated(fs, i);
+
+    return won_name_hides(fs, i) || (is_blocked && i->kind == INO_FILE && i->removed && !ino_is_open(i));
+}
+
 static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
     struct op *op = op_on_inode(req, id, "stat");
@@ -115,7 +124,7 @@ static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *
         return;
     }
     op->may_be_open = op->fs->options.kernel_checks && !fi; /* the kernel's permission check */
-    if (won_name_hides(op->fs, op->ino))
+    if (has_outdated_name(op->fs, op->ino))
         op_fail(op, ESTALE);
     else if (id == INO_ROOT && op->ino->attributes_rev && !op->fs->keep && !grpc_channel_is_connected(op->fs->channel))
         reply_last_attributes(op);
@@ -138,7 +147,7 @@ static void on_readlink(fuse_req_t req, fuse_ino_t id)
     if (!op)
         return;
     op->may_be_open = true;
-    if (won_name_hides(op->fs, op->ino))
+    if (has_outdated_name(op->fs, op->ino))
         op_fail(op, ESTALE);
     else
         view_ops_of(op->fs, op->ino->view)->readlink(op);

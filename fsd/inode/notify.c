@@ -24,6 +24,7 @@
 #define FUSE_EXPIRE_ONLY 1u /* protocol 7.38 */
 #endif
 #define END_WAIT_MS_MAX 250u /* a write that takes longer is blocked in the kernel, and no longer needs its descriptor */
+#define THREADS_MAX 16u      /* of one notifier; all but one wait for a directory each */
 
 /* Of notify_kernel, on all threads. A process serves one mount. */
 static atomic_uint running_calls;
@@ -43,17 +44,25 @@ struct notice {
 };
 STAILQ_HEAD(notice_list, notice);
 
+struct sender {
+    struct notifier *notifier; /* NULL: there is no thread to join */
+    pthread_t thread;
+    struct notice *current;     /* in delivery, or NULL */
+    struct notice_list backlog; /* of a bypassed sender: the later names in its directory */
+};
+
 struct notifier {
     notify_fn deliver;
     void *arg;
-    pthread_t thread;
+    struct sender senders[THREADS_MAX];
+    struct sender *active; /* serves the list; the others are bypassed, and end with their backlog */
+    uint64_t suspected;    /* the notice in delivery at the last notifier_bypass() */
     pthread_mutex_t lock;
     pthread_cond_t arrived;
     struct notice_list list;
-    struct notice *waiting; /* the list, by tag */
+    struct notice *waiting; /* the list and the backlogs, by tag */
     uint64_t last;
     uint64_t flushed;        /* the last number that notifier_flush_attributes has handled */
-    uint64_t delivering_ino; /* of the notice in delivery, if that is about an inode; else 0 */
     _Atomic uint64_t done;
     uint64_t awaited;
     struct loop_wake *wake; /* when that is done; NULL: nobody waits */
@@ -133,12 +142,12 @@ void notify_kernel_end(void)
         nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
 }
 
-static struct notice *take_first(struct notifier *n)
+static struct notice *take_first(struct notifier *n, struct notice_list *list)
 {
-    struct notice *what = STAILQ_FIRST(&n->list);
+    struct notice *what = STAILQ_FIRST(list);
 
     if (what) {
-        STAILQ_REMOVE_HEAD(&n->list, link);
+        STAILQ_REMOVE_HEAD(list, link);
         HASH_DELETE(waiting, n->waiting, what);
     }
     return what;
@@ -157,31 +166,106 @@ static void tell_who_waits(struct notifier *n)
     n->wake = NULL;
 }
 
-static void *notifier_main(void *arg)
+static bool is_of_name(const struct notice *what)
 {
-    struct notifier *n = arg;
+    return what->tag.kind == NOTICE_EXPIRE || what->tag.kind == NOTICE_NAME;
+}
+
+/* Returns the bypassed sender that waits for the lock which this notice needs, or NULL. */
+static struct sender *find_blocked(struct notifier *n, const struct notice *what)
+{
+    for (struct sender *s = n->senders; is_of_name(what) && s < n->senders + THREADS_MAX; s++)
+        if (s->current && s->current->tag.ino == what->tag.ino)
+            return s;
+    return NULL;
+}
+
+static struct notice *take_next(struct notifier *n, struct sender *s)
+{
+    struct sender *blocked;
+    struct notice *what;
+
+    if (s != n->active)
+        return take_first(n, &s->backlog);
+    while ((what = STAILQ_FIRST(&n->list)) && (blocked = find_blocked(n, what))) {
+        STAILQ_REMOVE_HEAD(&n->list, link);
+        STAILQ_INSERT_TAIL(&blocked->backlog, what, link);
+    }
+    return take_first(n, &n->list);
+}
+
+/* A notice counts as done only when all earlier ones are. */
+static void update_done(struct notifier *n)
+{
+    uint64_t oldest = STAILQ_EMPTY(&n->list) ? n->last + 1 : STAILQ_FIRST(&n->list)->number;
+
+    for (const struct sender *s = n->senders; s < n->senders + THREADS_MAX; s++)
+        if (s->current && s->current->number < oldest)
+            oldest = s->current->number;
+    atomic_store(&n->done, oldest - 1);
+    tell_who_waits(n);
+}
+
+static void *sender_main(void *arg)
+{
+    struct sender *s = arg;
+    struct notifier *n = s->notifier;
     struct notice *what;
 
     pthread_mutex_lock(&n->lock);
     while (!n->stopping) {
-        what = take_first(n);
+        what = s->current = take_next(n, s);
+        update_done(n);
+        if (!what && s != n->active)
+            break;
         if (!what) {
             pthread_cond_wait(&n->arrived, &n->lock);
             continue;
         }
-        n->delivering_ino = is_of_inode(what) ? what->tag.ino : 0;
         pthread_mutex_unlock(&n->lock);
         if (!what->is_delivered)
             n->deliver(n->arg, (enum notice_kind)what->tag.kind, what->tag.ino,
                        slice_of(what->tag.name, what->tag_len - sizeof what->tag));
-        atomic_store(&n->done, what->number);
-        free(what);
         pthread_mutex_lock(&n->lock);
-        n->delivering_ino = 0;
-        tell_who_waits(n);
+        s->current = NULL;
+        free(what);
     }
     pthread_mutex_unlock(&n->lock);
     return NULL;
+}
+
+/* Gives the list to a new thread, if one can be started. The caller holds the lock. */
+static void start_sender(struct notifier *n)
+{
+    for (struct sender *s = n->senders; s < n->senders + THREADS_MAX; s++) {
+        if (s->current)
+            continue;
+        if (s->notifier)
+            pthread_join(s->thread, NULL);
+        s->notifier = n;
+        STAILQ_INIT(&s->backlog);
+        if (pthread_create(&s->thread, NULL, sender_main, s) == 0)
+            n->active = s;
+        else
+            s->notifier = NULL;
+        return;
+    }
+}
+
+bool notifier_bypass(struct notifier *n)
+{
+    const struct notice *what;
+    bool is_blocked = false;
+
+    pthread_mutex_lock(&n->lock);
+    what = n->active->current;
+    if (what && is_of_name(what) && what->number == n->suspected)
+        start_sender(n);
+    n->suspected = what ? what->number : 0;
+    for (const struct sender *s = n->senders; s < n->senders + THREADS_MAX; s++)
+        is_blocked |= s->current && s != n->active;
+    pthread_mutex_unlock(&n->lock);
+    return is_blocked;
 }
 
 struct notifier *notifier_start(notify_fn deliver, void *arg)
@@ -193,7 +277,10 @@ struct notifier *notifier_start(notify_fn deliver, void *arg)
     pthread_mutex_init(&n->lock, NULL);
     pthread_cond_init(&n->arrived, NULL);
     STAILQ_INIT(&n->list);
-    INVARIANT(pthread_create(&n->thread, NULL, notifier_main, n) == 0);
+    pthread_mutex_lock(&n->lock);
+    start_sender(n);
+    pthread_mutex_unlock(&n->lock);
+    INVARIANT(n->active);
     return n;
 }
 
@@ -256,8 +343,9 @@ uint64_t notifier_flush_attributes(struct notifier *n)
     uint64_t done = atomic_load(&n->done);
 
     pthread_mutex_lock(&n->lock);
-    if (n->delivering_ino)
-        n->deliver(n->arg, NOTICE_ATTR, n->delivering_ino, slice_of(NULL, 0));
+    what = n->active->current;
+    if (what && is_of_inode(what))
+        n->deliver(n->arg, NOTICE_ATTR, what->tag.ino, slice_of(NULL, 0));
     STAILQ_FOREACH (what, &n->list, link)
         if (what->number > n->flushed && is_of_inode(what))
             n->deliver(n->arg, NOTICE_ATTR, what->tag.ino, slice_of(NULL, 0));
@@ -276,8 +364,13 @@ void notifier_stop(struct notifier *n)
     n->stopping = true;
     pthread_cond_signal(&n->arrived);
     pthread_mutex_unlock(&n->lock);
-    pthread_join(n->thread, NULL);
-    while ((what = take_first(n)))
+    for (struct sender *s = n->senders; s < n->senders + THREADS_MAX; s++) {
+        if (!s->notifier)
+            continue;
+        pthread_join(s->thread, NULL);
+        STAILQ_CONCAT(&n->list, &s->backlog);
+    }
+    while ((what = take_first(n, &n->list)))
         free(what);
     pthread_cond_destroy(&n->arrived);
     pthread_mutex_destroy(&n->lock);

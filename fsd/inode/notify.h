@@ -35,7 +35,12 @@ struct notifier *notifier_start(notify_fn deliver, void *arg);
 uint64_t notifier_queue(struct notifier *n, enum notice_kind kind, uint64_t ino, struct slice name);
 /* Delivers a notice about an inode on the calling thread. The caller makes sure that no request holds a lock that it waits for. */
 void notifier_deliver(struct notifier *n, enum notice_kind kind, uint64_t ino);
-/* Has it been delivered? */
+/*
+ * Call it at intervals. If one notice has waited for the lock of its directory since the last call, another thread takes over all notices
+ * but the names in that directory. Returns whether a notice that was bypassed in this way still waits.
+ */
+bool notifier_bypass(struct notifier *n);
+/* Returns whether this notice and all earlier ones have been delivered. */
 bool notifier_is_done(const struct notifier *n, uint64_t number);
 /* Wake the loop when it has been, be that now. One number is awaited at a time: the last that was asked for. */
 void notifier_await(struct notifier *n, uint64_t number, struct loop_wake *wake);

@@ -10,6 +10,7 @@
 #include "fsd/inode/heard_changes.h"
 
 #define LATELY_NS NS_PER_S /* a process that was answered has run again by then, on a busy machine too */
+#define BYPASS_NS (NS_PER_S / 2)
 
 struct notice_again {
     TAILQ_ENTRY(notice_again) link;
@@ -36,6 +37,24 @@ void teller_note(struct teller *t, uint64_t hash)
     t->slots[slot_of(hash)].replied_ns = loop_now_ns(t->loop);
 }
 
+static void schedule_bypass(struct teller *t)
+{
+    if (!t->bypass.heap_slot)
+        loop_timer_set(t->loop, &t->bypass, loop_now_ns(t->loop) + BYPASS_NS);
+}
+
+static void on_bypass_timer(void *arg)
+{
+    struct teller *t = arg;
+
+    if (!notifier_bypass(t->notifier))
+        t->blocked_ns = 0;
+    else if (!t->blocked_ns)
+        t->blocked_ns = loop_now_ns(t->loop);
+    if (t->blocked_ns || !notifier_is_done(t->notifier, t->last))
+        schedule_bypass(t);
+}
+
 static uint64_t queue(struct teller *t, enum notice_kind kind, uint64_t ino, struct slice name)
 {
     unsigned slot = slot_of(tell_hash(ino, name));
@@ -56,6 +75,7 @@ static uint64_t queue(struct teller *t, enum notice_kind kind, uint64_t ino, str
     number = notifier_queue(t->notifier, kind, ino, name);
     if (number > t->last) /* else the same one waits already */
         t->last = number;
+    schedule_bypass(t);
     return number;
 }
 
@@ -87,6 +107,7 @@ void teller_init(struct teller *t, struct loop *l, struct ino_table *table)
     t->table = table;
     TAILQ_INIT(&t->waiting);
     loop_timer_init(&t->timer, on_timer, t);
+    loop_timer_init(&t->bypass, on_bypass_timer, t);
 }
 
 void teller_fini(struct teller *t)
@@ -94,6 +115,7 @@ void teller_fini(struct teller *t)
     struct notice_again *n;
 
     loop_timer_cancel(t->loop, &t->timer);
+    loop_timer_cancel(t->loop, &t->bypass);
     while ((n = TAILQ_FIRST(&t->waiting))) {
         TAILQ_REMOVE(&t->waiting, n, link);
         free(n);

@@ -28,6 +28,8 @@ struct teller {
     } slots[TELL_SLOTS];
     TAILQ_HEAD(, notice_again) waiting; /* the earliest first */
     struct loop_timer timer;
+    struct loop_timer bypass; /* runs while notices wait */
+    int64_t blocked_ns;       /* since when a call has kept one waiting for the lock of its directory; 0: none does */
 };
 
 void teller_init(struct teller *t, struct loop *l, struct ino_table *table);

@@ -112,6 +112,10 @@ static void print_version(const struct status_query *t, struct buf *out)
 
 static bool is_behind(const struct status_query *t)
 {
+    int64_t blocked_ns = t->fs->teller.blocked_ns;
+
+    if (t->cluster == ST_OK && blocked_ns && loop_now_ns(t->fs->loop) - blocked_ns > BEHIND_NS)
+        return true;
     return t->cluster == ST_OK && clock_wall_ns() - t->fs->store->fresh_ns > BEHIND_NS && !watch_has_heard(t->fs, t->rev);
 }
 

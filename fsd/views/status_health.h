@@ -18,7 +18,7 @@ struct health_facts {
     enum status request;                        /* of a linearizable read, or of the status request that failed before it */
     bool is_user_found, is_user_unknown;        /* both false: the user was not looked up */
     bool has_no_permission;                     /* on any key of the mount */
-    bool is_behind;                             /* the watch has long failed to reach the cluster's revision */
+    bool is_behind;                             /* the watch or the kernel has long failed to reach the cluster's revision */
     const Etcdserverpb__StatusResponse *status; /* NULL: none was received */
 };
 

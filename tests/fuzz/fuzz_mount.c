@@ -98,6 +98,13 @@ bool __wrap_notifier_is_done(const struct notifier *n, uint64_t number)
     return number <= all.noticed;
 }
 
+bool __wrap_notifier_bypass(struct notifier *n);
+bool __wrap_notifier_bypass(struct notifier *n)
+{
+    (void)n;
+    return all.notice_count > 0;
+}
+
 static void wake_waiters(void)
 {
     for (struct waiter *w = all.waiters; w < all.waiters + NOTIFIER_COUNT; w++)
