@@ -14,6 +14,7 @@ libfsd_pure_a_SOURCES = \
 	fsd/inode/heard_changes.c fsd/inode/heard_changes.h \
 	fsd/inode/held_write.h \
 	fsd/inode/ino.c fsd/inode/ino.h \
+	fsd/inode/ino_check.c fsd/inode/ino_check.h \
 	fsd/inode/listing.c fsd/inode/listing.h \
 	fsd/inode/listing_cache.c fsd/inode/listing_cache.h \
 	fsd/inode/name_lock.c fsd/inode/name_lock.h \

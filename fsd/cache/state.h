@@ -15,6 +15,7 @@ struct cache_state {
     int64_t torn_rev;             /* of this stream's newest event that has torn an inode (torn.h) */
     uint64_t won_first, won_last; /* the notices that were undelivered when a name was last won (fsd/tree/won_name.h) */
     bool is_dropped;              /* everything was dropped while the watch was down, and it still is, so nothing is cached */
+    const char *broken_rule;      /* that was logged last (fsd/inode/ino_check.h), or NULL */
     struct {
         struct ino *held[READAHEAD_HELD]; /* or NULL */
         unsigned next;

@@ -10,11 +10,14 @@
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
+#include "common/log.h"
+#include "fsd/cache/state.h"
 #include "fsd/cache/torn.h"
 #include "fsd/client/blocked_calls.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/watch.h"
+#include "fsd/inode/ino_check.h"
 #include "fsd/inotify/replay.h"
 #include "fsd/offline/offline_cache.h"
 #include "fsd/tree/resolve.h"
@@ -27,6 +30,7 @@
 #define POLL_TIMEOUT_NS (2 * NS_PER_S) /* for age, metrics.prom and pending, which scripts poll */
 #define BEHIND_NS (10 * NS_PER_S)      /* two polls of the revision */
 #define LAST_ERROR_POLL_NS (20 * NS_PER_MS)
+#define CHECKED_INODES_MAX 4096u
 
 /* ---- requests to the store, in the order in which they are sent ---- */
 
@@ -187,6 +191,17 @@ static void print_counters(const struct status_query *t, struct buf *out)
     buf_printf(out, "store_sent_bytes %" PRIu64 "\n", store->sent_bytes);
 }
 
+/* Every test polls the pending work, and fails if the log has this line. */
+static void check_inodes(struct fs *fs)
+{
+    const char *rule = ino_table_check(&fs->table, CHECKED_INODES_MAX);
+
+    if (!rule || rule == fs->cache->broken_rule)
+        return;
+    fs->cache->broken_rule = rule;
+    log_error("mount.cache_inconsistent", "invariant broken: %s; mount again, and report this bug", rule);
+}
+
 /* Lists the kinds of pending work. The calling op is not counted. Without a quorum, only the local work is reported. */
 static void print_pending(const struct status_query *t, struct buf *out)
 {
@@ -207,6 +222,7 @@ static void print_pending(const struct status_query *t, struct buf *out)
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
         if (rows[i].is_pending)
             buf_printf(out, "%s\n", rows[i].name);
+    check_inodes(t->fs);
 }
 
 static void print_endpoint(const struct status_query *t, struct buf *out)

@@ -16,6 +16,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "fsd/guard.h"
+#include "fsd/inode/ino_check.h"
 #include "fsd/mount.h"
 #include "tests/fuzz/kernel.h"
 #include "tests/fuzz/outside.h"
@@ -48,6 +49,7 @@ static struct {
     uint64_t noticed; /* sequence number of the last delivered notification */
     struct waiter waiters[NOTIFIER_COUNT];
     void *session;
+    const struct fs *fs; /* set by the first request */
 } all;
 
 /* ---- deferred kernel notifications ---- */
@@ -186,7 +188,7 @@ static ssize_t read_request(int fd, void *data, size_t len, void *arg)
 {
     ssize_t n = read(fd, data, len);
 
-    (void)arg;
+    all.fs = arg;
     if (n > 0)
         fuzz_kernel_heard(all.kernel, data, (size_t)n);
     return n;
@@ -236,6 +238,14 @@ void __wrap_loop_run_once(struct loop *l, int max_wait_ms)
     iterate(l);
 }
 
+static void check_inodes(void)
+{
+    const char *rule = ino_table_check(&all.fs->table, SIZE_MAX);
+
+    if (rule)
+        invariant_broken(rule, __FILE__, __LINE__, __func__);
+}
+
 void __wrap_loop_run(struct loop *l);
 void __wrap_loop_run(struct loop *l)
 {
@@ -255,6 +265,8 @@ void __wrap_loop_run(struct loop *l)
             deliver_notices();
         if (how % 4)
             iterate(l);
+        if (all.fs)
+            check_inodes();
     }
     for (int64_t end = outside.now_ns + LEAVE_NS; !fuzz_kernel_leave(all.kernel); loop_run_once(l, -1)) {
         INVARIANT(outside.now_ns < end); /* every request has a deadline, or waits for a notification */
@@ -275,6 +287,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     outside.in = reader_of(slice_of(data, size));
     outside.now_ns = 1000 * NS_PER_S;
     all.kernel = NULL;
+    all.fs = NULL;
     all.noticed = 0;
     memset(all.waiters, 0, sizeof all.waiters);
     c.fs.prefix = prefixes[draw_below(&outside.in, 3)];
