@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: Apache-2.0
+"""nginx serves whole versions of a changing file with the settings in mount-uses.md, or if the file is replaced by a rename."""
+
+import contextlib
+import http.client
+import os
+import pathlib
+import re
+import shutil
+import socket
+import subprocess
+
+import pytest
+from conftest import WAIT_SECONDS, refusal, wait_until, write
+
+GUIDE = pathlib.Path(__file__).resolve().parents[3] / "doc/guide/mount-uses.md"
+CONFIGURATION = """
+daemon off; master_process off; pid pid; events {{}}
+http {{
+    access_log off; client_body_temp_path t; proxy_temp_path t; fastcgi_temp_path t; uwsgi_temp_path t; scgi_temp_path t;
+    sendfile on; {cache}
+    server {{ listen unix:{address} sndbuf=16k; location / {{ root {root}; {settings} }} }}
+}}
+"""
+CACHE = "open_file_cache max=10; open_file_cache_valid 0;"
+
+pytestmark = [pytest.mark.full, pytest.mark.parametrize("way_out", ["settings", "rename"])]
+
+
+@contextlib.contextmanager
+def serving(mount, directory, way_out, cache=""):
+    """Yields a function that requests the file f, and returns the response with its body unread."""
+
+    def get():
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.settimeout(WAIT_SECONDS)
+            connection.connect(f"{directory}/s")
+            connection.sendall(b"GET /f HTTP/1.0\r\n\r\n")
+            response = http.client.HTTPResponse(connection)
+            response.begin()
+            return response
+
+    if not shutil.which("nginx"):
+        pytest.skip("no nginx (Debian: nginx-light)")
+    settings = re.search(r"```nginx\n(.*?)```", GUIDE.read_text(), re.S)[1] if way_out == "settings" else ""
+    (directory / "conf").write_text(CONFIGURATION.format(cache=cache, address=directory / "s", root=mount.path, settings=settings))
+    with subprocess.Popen(["nginx", "-p", directory, "-c", "conf", "-e", "stderr"]) as nginx:
+        try:
+            wait_until("nginx listens", lambda: not refusal(lambda: get().read()))
+            yield get
+        finally:
+            nginx.kill()
+
+
+def change(there, mount, way_out, content):
+    write(there.at("new" if way_out == "rename" else "f"), content)
+    if way_out == "rename":
+        os.rename(there.at("new"), there.at("f"))
+    mount.wait_idle()
+
+
+def test_a_shorter_version_is_served(mount, there, tmp_path, way_out):
+    change(there, mount, way_out, b"limit=100\n")
+    with serving(mount, tmp_path, way_out, CACHE) as get:
+        assert get().read() == b"limit=100\n"
+        change(there, mount, way_out, b"limit=5\n")
+        assert get().read() == b"limit=5\n"
+
+
+def test_a_slow_download_keeps_its_version(store, mount_on, there, tmp_path, way_out):
+    mount = mount_on(store.followers()[0], "inotify,default_permissions")
+    old, new = b"o" * 1_000_000, b"n" * 1_000_000
+    change(there, mount, way_out, old)
+    with serving(mount, tmp_path, way_out) as get, get() as slow:
+        start = slow.read(1)
+        change(there, mount, way_out, new)
+        assert get().read().count(b"n") == len(new)
+        assert (start + slow.read()).count(b"o") == len(old)
