@@ -257,6 +257,31 @@ static void release_seat(struct op *op)
     ino_release(&op->fs->table, ((struct opening *)op->own)->seat);
 }
 
+/* Returns whether a caller may know of a change that has yet to invalidate the name of this inode of the plain tree. */
+static bool may_know_newer(struct fs *fs, const struct ino *i)
+{
+    if (i->kernel_size.most == UINT64_MAX) /* a local writer has come through it */
+        return true;
+    if (fs->teller.blocked_ns || !notifier_is_done(fs->teller.notifier, fs->cache->won_last))
+        return true;
+    return ino_find(&fs->table, VIEW_LINEARIZABLE, INO_FILE, ino_key(i));
+}
+
+/*
+ * A reader without a process ID that is served by name shares the kernel's size and pages with other revisions. So it counts as a retry
+ * wherever the inode's content is new enough: the inode is younger than the one that was just rejected, or others still read its pages.
+ */
+static enum open_attempt classify_attempt(const struct op *op, bool writes)
+{
+    const struct ino *i = op->ino;
+    uint64_t rejected = open_retries_find(&op->fs->ops->retries, ino_key(i), op_pid(op), op->begun_ns);
+    enum open_attempt attempt = estale_attempt(rejected, i->id, op_pid(op));
+
+    if (attempt != ATTEMPT_UNKNOWN || writes || !i->view->local || may_know_newer(op->fs, i))
+        return attempt;
+    return i->id > rejected || i->cached_readers ? ATTEMPT_OTHER_INODE : ATTEMPT_UNKNOWN;
+}
+
 /* Decides about op->ino, which is stale, and records a retry. */
 static enum stale_action decide_stale(struct op *op, bool is_deleted)
 {
@@ -265,7 +290,7 @@ static enum stale_action decide_stale(struct op *op, bool is_deleted)
     const struct ino *i = op->ino;
     int64_t now = loop_now_ns(op->fs->loop);
     bool has_content = i->value || (i->file && i->file->own) || reopened_file(op);
-    struct stale_open c = {.attempt = estale_attempt(open_retries_find(retries, ino_key(i), op_pid(op), op->begun_ns), i->id, op_pid(op)),
+    struct stale_open c = {.attempt = classify_attempt(op, opening_changes(o->fi.flags)),
                            .is_deleted = is_deleted,
                            .writes = opening_changes(o->fi.flags),
                            .is_blind = opens_blindly(o->fi.flags),

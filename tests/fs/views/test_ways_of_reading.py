@@ -474,6 +474,19 @@ def test_readers_without_a_process_id_do_not_cut_each_other(contained, there):
         list(pool.map(lambda path: number_of(WAYS["by_read after fstat"](path)), paths))
 
 
+def test_a_reader_without_a_process_id_maps_the_revision_of_its_size(contained, there):
+    """The link leads to the inode that has lost its name, as does a path walk just before the change."""
+    write(there.at("f"), value(2))
+    contained.wait_idle()
+    with open(contained.at("f"), "rb") as first:
+        write(there.at("f"), value(3))
+        contained.wait_idle()
+        with open(f"/proc/self/fd/{first.fileno()}", "rb") as second, mmap.mmap(second.fileno(), 0, flags=mmap.MAP_PRIVATE) as mapping:
+            first.close()
+            contained.wait_idle()
+            number_of(mapping[:])
+
+
 def test_a_second_reader_does_not_leave_the_kernel_with_too_large_a_size(contained, there):
     """With that size, the first reader could get the zeros at the end of its last page."""
 
