@@ -204,7 +204,7 @@ static void let_grow(struct fs *fs, struct ino *i, struct blob *value, int64_t r
     TAILQ_FOREACH (fh, &i->readers, link) {
         if (fh->rev >= rev || !only_grows(fh, value))
             continue;
-        fh->pages.has_grown |= !fh->cached && value->len > blob_slice(fh->value).len;
+        fh->pages.has_grown |= i->file && !fh->cached && value->len > blob_slice(fh->value).len;
         fh_set_value(fh, value, rev);
     }
     if (i->pin && i->pin->rev < rev && slice_has_prefix(blob_slice(value), blob_slice(i->pin->value)))

@@ -62,6 +62,7 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     TAILQ_INSERT_TAIL(&fs->ops->all, op, link);
     fs->ops->count++;
     fs->ops->started += req != NULL;
+    op->number = fs->ops->started;
     return op;
 }
 

@@ -93,6 +93,7 @@ struct op {
     fuse_req_t req;   /* NULL for a background op */
     const char *what; /* the call, for the log */
     TAILQ_ENTRY(op) link;
+    uint64_t number; /* op_queues.started, including this request */
     int64_t begun_ns;
     int64_t deadline_ns, idle_timeout_ns; /* as in struct grpc_timeout; see op_expiry_ns */
     int64_t closing_until_ns;             /* of a closing commit: other calls wait for it until then; else 0 (closing.h) */

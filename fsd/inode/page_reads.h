@@ -45,6 +45,7 @@ struct page_reads {
     bool is_blocked;           /* its open waits for other handles */
     bool has_read_pages;       /* of a pinned inode (fsd/tree/watched_file.h) */
     bool has_looked_up;        /* its thread has looked the name up since the open, so a getattr may be for the name */
+    uint64_t later_op;         /* the lowest number of an op that began after the reply to its open; 0: there is no reply yet */
     uint64_t invalidations;    /* tell_count() of its inode at the open */
     uint64_t refused_from, refused_to;
     int32_t refused_pid;

@@ -277,8 +277,14 @@ static enum open_attempt classify_attempt(const struct op *op, bool writes)
     uint64_t rejected = open_retries_find(&op->fs->ops->retries, ino_key(i), op_pid(op), op->begun_ns);
     enum open_attempt attempt = estale_attempt(rejected, i->id, op_pid(op));
 
-    if (attempt != ATTEMPT_UNKNOWN || writes || !i->view->local || may_know_newer(op->fs, i))
+    if (attempt != ATTEMPT_UNKNOWN || writes)
         return attempt;
+    if (i->id == rejected && op->rev && !((const struct opening *)op->own)->seat)
+        return ATTEMPT_FIRST; /* it was waiting for the store when another caller was rejected */
+    if (!i->view->local) /* every path walk there has read the store */
+        return i->id > rejected ? ATTEMPT_OTHER_INODE : ATTEMPT_UNKNOWN;
+    if (may_know_newer(op->fs, i))
+        return ATTEMPT_UNKNOWN;
     return i->id > rejected || i->cached_readers ? ATTEMPT_OTHER_INODE : ATTEMPT_UNKNOWN;
 }
 

@@ -105,6 +105,8 @@ int64_t page_cache_blocked_until(const struct fs *fs, const struct fh *fh)
     const struct fh *other;
     int64_t now = loop_now_ns(fs->loop), until_ns = shrinking_until(fh->ino, fh);
 
+    if (until_ns <= now && fh->ino->is_shrinking && !state_is_invalidated(fs, fh->ino) && !fs->teller.blocked_ns)
+        until_ns = now + NS_PER_MS; /* for the notices from before it began to shrink */
     if (fh->truncates)
         TAILQ_FOREACH (other, &opened_inode(fh)->readers, link)
             until_ns = later_start(fh, other, until_ns);
@@ -154,6 +156,12 @@ static bool needs_invalidation(const struct fs *fs, const struct fh *fh)
     return i->cached_readers == 1 && (!fh->pages.is_trusted || !state_is_invalidated(fs, i));
 }
 
+/* The extension for another call may follow the one that this open has waited for. */
+static bool has_waiting_notice(const struct fs *fs, const struct ino *i)
+{
+    return !state_is_invalidated(fs, i) || !notifier_is_done(fs->tree->sized_replies.notifier, i->extension);
+}
+
 void page_cache_open(struct fs *fs, struct fuse_file_info *fi)
 {
     struct fh *fh = fh_of(fi);
@@ -168,13 +176,30 @@ void page_cache_open(struct fs *fs, struct fuse_file_info *fi)
     fh->has_invalidated = needs_invalidation(fs, fh);
     if (fh->has_invalidated)
         tell_attr_now(&fs->teller, i);
-    fh->pages.invalidations = state_is_invalidated(fs, i) ? tell_count(i) : UINT64_MAX;
+    fh->pages.later_op = fs->ops->started + 1;
+    fh->pages.invalidations = has_waiting_notice(fs, i) ? UINT64_MAX : tell_count(i);
 }
 
 /* Returns whether no invalidation can have made the kernel ignore a reply for the handle. */
 static bool is_undisturbed(const struct fh *fh)
 {
     return fh->pages.invalidations == tell_count(fh->ino);
+}
+
+/* The kernel ignores a reply that follows an extension, so a direct reader gets none while the kernel's size may be too large. */
+static bool has_outgrown_kernel(const struct fh *fh)
+{
+    const struct size_range *kernel = &fh->ino->kernel_size;
+
+    return !fh->cached && kernel->least < size_of(fh) && kernel->most == size_of(fh);
+}
+
+/* All callers outside the PID namespace look alike, but an fstat(2) cannot begin before its open has returned. */
+static bool may_be_for(const struct op *op, const struct fh *fh)
+{
+    if (op->fh)
+        return fh == op->fh;
+    return fh->pid == op_pid(op) && fh->pages.later_op && op->number >= fh->pages.later_op;
 }
 
 const struct fh *page_cache_note_size(struct op *op, uint64_t size)
@@ -186,12 +211,13 @@ const struct fh *page_cache_note_size(struct op *op, uint64_t size)
     if (!i->view->shows_tree) /* each open of a generated file has other content, so even its size does not make the pages right */
         return NULL;
     TAILQ_FOREACH (fh, &i->readers, link) {
-        if (op->fh ? fh != op->fh : fh->pid != op_pid(op))
+        if (!may_be_for(op, fh))
             continue;
-        if (!fh->pages.is_trusted && fh->cached && is_undisturbed(fh))
+        if (!fh->pages.is_trusted && fh->cached && is_undisturbed(fh) && (op->fh || fh->pid))
             i->kernel_size.most = size;
         fh->pages.is_trusted = true;
-        grown = fh->pages.has_grown ? fh : grown;
+        if (fh->pages.has_grown || (size == size_of(fh) && has_outgrown_kernel(fh)))
+            grown = fh;
         fh->pages.has_grown = false;
     }
     return grown;
