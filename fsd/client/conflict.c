@@ -10,6 +10,7 @@
 #define FACTOR_MAX 256
 #define FIRST_PAUSE_NS_MAX (4 * NS_PER_S) /* doubles whenever the factor grows */
 #define RETRYING_NS_MAX (120 * NS_PER_S)
+#define BUSY_RENAME_NS_MAX (10 * NS_PER_S)
 
 static int64_t shorter(int64_t a_ns, int64_t b_ns)
 {
@@ -27,8 +28,8 @@ static int64_t draw_pause_ns(const struct op *op, int64_t now_ns)
     limit_ns = shorter(factor * (request_ns > REQUEST_NS_MIN ? request_ns : REQUEST_NS_MIN), limit_ns);
     if (!op->idle_timeout_ns)
         limit_ns = shorter(limit_ns, (op->deadline_ns - now_ns) / 2);
-    else if (conflict_locks_directory(op))
-        limit_ns = shorter(limit_ns, op->begun_ns + CONFLICT_LOCKED_NS_MAX - now_ns);
+    else if (op->renames_busy_file)
+        limit_ns = shorter(limit_ns, op->begun_ns + BUSY_RENAME_NS_MAX - now_ns);
     return limit_ns > 0 ? (int64_t)(rng_seed_from_system() % (uint64_t)limit_ns) : 0;
 }
 
@@ -67,8 +68,7 @@ bool conflict_pauses(struct op *op, op_go_fn go)
 
 bool conflict_is_hopeless(const struct op *op)
 {
-    int64_t limit_ns = conflict_locks_directory(op) ? CONFLICT_LOCKED_NS_MAX : RETRYING_NS_MAX;
-    bool has_retried = op->conflicts > 1 || (op->parent && op->attempts > 2); /* the removal of an open file counts no conflicts */
+    int64_t limit_ns = op->renames_busy_file ? BUSY_RENAME_NS_MAX : RETRYING_NS_MAX;
 
-    return op->idle_timeout_ns && has_retried && loop_now_ns(op->fs->loop) - op->begun_ns > limit_ns;
+    return op->idle_timeout_ns && op->conflicts > 1 && loop_now_ns(op->fs->loop) - op->begun_ns > limit_ns;
 }

@@ -111,6 +111,7 @@ struct op {
     uint64_t change;                      /* the number of its write in flight (op_queues.writes), or 0 */
     unsigned attempts;
     unsigned conflicts;       /* races that its writes have lost (conflict.h) */
+    bool renames_busy_file;   /* another client has written the source between two attempts */
     struct buf request;       /* the next one */
     struct ino *ino, *parent; /* held; may be NULL */
     struct ino *directory;    /* another directory besides the parent that must not have been replaced; held; may be NULL */

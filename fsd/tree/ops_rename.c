@@ -257,6 +257,8 @@ static void move_file_key(struct op *op, const struct names_read *n)
     struct slice key = buf_slice(&op->key), target = buf_slice(&m->to);
     struct range_args after = {.key = target, .keys_only = true};
 
+    op->renames_busy_file = m->source_rev && m->source_rev != from->mod_revision && !rename_exchanges(op);
+    m->source_rev = from->mod_revision;
     blob_unref(m->value);
     blob_unref(m->other);
     m->value = blob_new(slice_of(from->value.data, from->value.len));

@@ -19,6 +19,7 @@ struct rename {
     struct blob *value, *other;              /* what is moved; in exchange for what */
     struct buf attributes, other_attributes; /* as they are kept from then on; empty: the defaults */
     uint64_t file_id;                        /* of each file that takes the key of another one */
+    int64_t source_rev;                      /* of the file in the last attempt, or 0 */
     bool holds;                              /* events wait */
     struct buf created;                      /* rename_inodes.c */
     struct buf unchecked;                    /* rename_check.c */

@@ -93,6 +93,7 @@ def run_readers(script, path, count):
         assert list(pool.map(subprocess.call, 3 * [command])) == 3 * [0]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("options", ["rw", "inotify"])
 def test_a_growing_file_is_mapped(store, mount_on, there, options):
     def grow():
