@@ -94,12 +94,15 @@ static bool is_newer(const struct offline_key *k, const Mvccpb__KeyValue *kv)
     return !k || k->kv.mod_revision < kv->mod_revision || (k->kv.mod_revision == kv->mod_revision && k->is_predicted);
 }
 
-/* Stores kv. Returns NULL if the tree already has this revision of the key or a newer one. */
+/*
+ * Stores kv. Returns NULL if the tree has a newer revision of the key. The last change of one revision wins, because an exchange of
+ * directories deletes a key and then puts it again.
+ */
 static struct offline_key *store_key(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool is_deleted)
 {
     struct offline_key *k = find(t, slice_of(kv->key.data, kv->key.len));
 
-    if (!kv->key.len || !is_newer(k, kv))
+    if (!kv->key.len || (k && k->kv.mod_revision > kv->mod_revision))
         return NULL;
     if (k) { /* stays in place in the table, which a rewrite of the file may be iterating */
         set(t, k, kv, is_deleted);
@@ -147,8 +150,11 @@ bool offline_tree_apply(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool
 
 static void predict(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool is_deleted)
 {
-    struct offline_key *k = store_key(t, kv, is_deleted);
+    struct offline_key *k = find(t, slice_of(kv->key.data, kv->key.len));
 
+    if (!is_newer(k, kv))
+        return;
+    k = store_key(t, kv, is_deleted);
     if (k)
         k->is_predicted = true;
 }
@@ -221,6 +227,8 @@ static void predict_delete(struct offline_tree *t, const Etcdserverpb__DeleteRan
 
 void offline_tree_apply_txn(struct offline_tree *t, const Etcdserverpb__TxnRequest *r, int64_t rev)
 {
+    if (rev <= t->watch_rev)
+        return; /* the watch was faster, and the tombstone of a later deletion may be gone */
     for (size_t n = 0; n < r->n_success; n++) {
         const Etcdserverpb__RequestOp *op = r->success[n];
         if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
@@ -254,7 +262,7 @@ void offline_tree_drop_tombstone(struct offline_tree *t, struct slice key)
 {
     struct offline_key *k = find(t, key);
 
-    if (!k || !k->is_deleted)
+    if (!k || !k->is_deleted || k->is_predicted) /* older events can still follow a predicted deletion */
         return;
     invalidate_order(t);
     drop(t, k);

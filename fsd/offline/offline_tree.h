@@ -3,9 +3,9 @@
  * The contents of the offline cache (offline_cache.h): the last known keys below a mount's prefix, and their attribute keys. While the cluster
  * is unreachable, the tree serves the mount's reads as etcd would, that is, without grouping keys by directory. Pure.
  *
- * Its file is a header and one frame per change. For each key the highest revision wins, so changes can be appended while the rest is
- * still being written. A delta (mvccpb.Part) counts only if it follows the revision that it modifies; otherwise a later frame has the
- * whole value.
+ * Its file is a header and one frame per change. For each key the last change of the highest revision wins, so changes can be appended
+ * while the rest is still being written. A delta (mvccpb.Part) counts only if it follows the revision that it modifies; otherwise a later
+ * frame has the whole value.
  *
  * - Header: the 8 bytes "RFTKEPT3".
  * - Frame: payload length (4 bytes), CRC-32C of the payload (4 bytes), payload.
