@@ -6,6 +6,7 @@
 
 #include "common/cleanup.h"
 #include "common/clock.h"
+#include "common/codec.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "fsd/client/identity.h"
@@ -26,21 +27,31 @@
 #define CLOCK_STEP_NS (2 * NS_PER_S)        /* a wall clock that went back by less is still trusted */
 #define RETRY_NS (1 * NS_PER_S)             /* delay after a failed request */
 #define PROGRESS_DELAY_NS (100 * NS_PER_MS) /* from an event to the progress request */
+#define PROGRESS_WAIT_NS (5 * NS_PER_S)     /* a store that responds for this long, but not with progress, never will */
 #define REWRITE_PAUSE_NS (5 * NS_PER_S)     /* added to the pause after each failed rewrite */
 #define REWRITE_PAUSE_NS_MAX (60 * NS_PER_S)
 #define FRAME_OVERHEAD 64u /* approximate overhead per key in the file */
 
-enum event_source { SOURCE_FILES, SOURCE_ATTRIBUTES, SOURCES }; /* the watch that an event came from */
+/*
+ * Events that the tree does not have yet. Files and attributes have separate watches, and only a progress response shows that all of
+ * them have reached a revision. After a lost connection, the tree would otherwise serve new content with its old mode.
+ */
+struct staged_events {
+    struct buf frames;
+    struct buf deleted_keys; /* 4 bytes of length, key, ... */
+    int64_t rev;             /* the highest one; 0: nothing is staged */
+    int64_t since_ns;
+    bool is_cut; /* the last response ended inside a revision */
+};
 
 struct offline_cache {
     struct fs *fs;
     struct offline_file *file;
     struct offline_tree tree;
     bool has_tree;
-    struct buf owner;                /* the prefix and, after a NUL, the user */
-    int64_t silent_ns;               /* when the connection was last found silent */
-    struct buf partial[SOURCES];     /* frames of a revision that is not complete yet */
-    int64_t last_event_rev[SOURCES]; /* revision of the last event */
+    struct buf owner;  /* the prefix and, after a NUL, the user */
+    int64_t silent_ns; /* when the connection was last found silent */
+    struct staged_events staged;
     /* download */
     bool needs_download; /* a watch was opened that resumes no earlier one */
     bool is_downloading;
@@ -106,6 +117,12 @@ static bool can_commit(const struct offline_cache *c)
     return c->has_tree && !c->is_downloading && !c->next;
 }
 
+/* Returns whether the file or the staged events may end inside a revision. */
+static bool has_unconfirmed_frames(const struct offline_cache *c)
+{
+    return c->staged.rev || (c->has_tree && c->file_rev > c->tree.watch_rev);
+}
+
 /* Makes the frames so far count, and completes a rewrite. The commit holds the time, so no crash can leave old data with a new time. */
 static void commit(struct offline_cache *c)
 {
@@ -123,7 +140,7 @@ static void commit(struct offline_cache *c)
 /* The frames are one whole revision when the watches of files and of attributes have both reached the newest one. */
 static void commit_if_whole(struct offline_cache *c)
 {
-    if (!can_commit(c) || c->file_rev > c->tree.watch_rev)
+    if (!can_commit(c) || has_unconfirmed_frames(c))
         return;
     commit(c);
     if (is_too_long(c))
@@ -144,7 +161,7 @@ static void write_batch(void *arg)
     offline_encode_keys(&c->next, WRITE_BATCH_BYTES, pending_frames(c, c->tree.rev));
     if (c->next)
         loop_task_queue(c->fs->loop, &c->write);
-    else if (c->file_rev > c->tree.watch_rev)
+    else if (has_unconfirmed_frames(c))
         request_progress_soon(c);
     else if (can_commit(c))
         commit(c);
@@ -192,13 +209,22 @@ static void schedule_download(struct offline_cache *c)
     loop_timer_set(c->fs->loop, &c->retry, loop_now_ns(c->fs->loop) + RETRY_NS);
 }
 
+/* Returns whether the deltas without a base value now apply, or are outdated by a deletion that the download had already seen. */
+static bool retry_unapplied(struct offline_cache *c, struct offline_tree *t)
+{
+    CLEANUP(buf_fini) struct buf deltas = TAKE(c->unapplied);
+
+    offline_tree_apply_frames(t, buf_slice(&deltas), &c->unapplied);
+    return !buf_len(&c->unapplied);
+}
+
 /* Applies complete revisions. During a download the old tree is left alone, so it stays consistent if the download is interrupted. */
 static void apply_frames(struct offline_cache *c, struct slice frames, int64_t last_rev)
 {
     offline_tree_apply_frames(c->is_downloading ? &c->download : &c->tree, frames, &c->unapplied);
     if (c->is_downloading)
         return;
-    if (buf_len(&c->unapplied)) { /* one value is outdated, so stop serving the tree; the file is still consistent */
+    if (!retry_unapplied(c, &c->tree)) { /* one value is outdated, so stop serving the tree; the file is still consistent */
         c->has_tree = c->is_rewriting = false;
         loop_task_cancel(c->fs->loop, &c->write);
         schedule_download(c);
@@ -207,45 +233,85 @@ static void apply_frames(struct offline_cache *c, struct slice frames, int64_t l
     buf_append_slice(pending_frames(c, last_rev), frames);
 }
 
-static void flush_partial(struct offline_cache *c, enum event_source source)
+static void drop_staged(struct offline_cache *c)
 {
-    if (buf_len(&c->partial[source]))
-        apply_frames(c, buf_slice(&c->partial[source]), c->last_event_rev[source]);
-    buf_fini(&c->partial[source]);
+    buf_fini(&c->staged.frames);
+    buf_fini(&c->staged.deleted_keys);
+    c->staged = (struct staged_events){0};
 }
 
-/* Applies each revision as soon as it is complete, because a new watch would resume after it. */
-static void apply_events(struct fs *fs, enum event_source source, Mvccpb__Event **events, size_t count, int64_t cut_rev)
+static void apply_staged(struct offline_cache *c)
+{
+    struct reader deleted = reader_of(buf_slice(&c->staged.deleted_keys));
+
+    if (!c->staged.rev)
+        return;
+    apply_frames(c, buf_slice(&c->staged.frames), c->staged.rev);
+    while (reader_left(&deleted) && !c->is_rewriting && !c->is_downloading) {
+        uint32_t len = read_le32(&deleted);
+        offline_tree_drop_tombstone(&c->tree, read_slice(&deleted, len));
+    }
+    drop_staged(c);
+}
+
+static void stage_event(struct staged_events *s, const Mvccpb__Event *e)
+{
+    bool is_deleted = e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
+    uint8_t len[4];
+
+    offline_encode_change(e->kv, is_deleted, &s->frames);
+    if (!is_deleted)
+        return;
+    put_le32(len, (uint32_t)e->kv->key.len);
+    buf_append(&s->deleted_keys, len, sizeof len);
+    buf_append(&s->deleted_keys, e->kv->key.data, e->kv->key.len);
+}
+
+/* Stages the events of one response, whose last revision is rev. is_whole: they need no event of another watch. */
+static void take_events(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t rev, bool is_whole)
 {
     struct offline_cache *c = fs->keep;
+    bool is_first = !c->staged.rev;
 
-    if (!c || (!c->has_tree && !c->is_downloading))
-        return;
-    for (size_t n = 0; n < count; n++) {
-        int64_t rev = events[n]->kv->mod_revision;
-        if (rev == cut_rev && c->last_event_rev[source] < rev)
-            flush_partial(c, source);
-        offline_encode_change(events[n]->kv, events[n]->type == MVCCPB__EVENT__EVENT_TYPE__DELETE, &c->partial[source]);
-        c->last_event_rev[source] = rev;
-    }
-    if (!cut_rev || c->last_event_rev[source] < cut_rev)
-        flush_partial(c, source);
+    if (c->needs_download || (!c->has_tree && !c->is_downloading))
+        return; /* the download will include them */
+    for (size_t n = 0; n < count; n++)
+        stage_event(&c->staged, events[n]);
+    if (rev > c->staged.rev)
+        c->staged.rev = rev;
     request_progress_soon(c);
-    for (size_t n = 0; n < count && !c->is_rewriting && !c->is_downloading; n++)
-        offline_tree_drop_tombstone(&c->tree, slice_of(events[n]->kv->key.data, events[n]->kv->key.len));
+    if (!is_first)
+        return;
+    c->staged.since_ns = loop_now_ns(fs->loop);
+    if (is_whole)
+        apply_staged(c);
+    else
+        watch_ask_progress(fs);
 }
 
-/* Files and attributes have separate watches. Only a progress response shows that both have reached a revision. */
-static void on_progress_timer(void *fs)
+/* The store ignores a progress request while a watch lags, so the request is repeated. Some proxies ignore all of them. */
+static void on_progress_timer(void *arg)
 {
+    struct fs *fs = arg;
+    struct offline_cache *c = fs->keep;
+
     watch_ask_progress(fs);
+    if (!c->staged.rev || !fs_watch_is_up(fs))
+        return;
+    if (!c->staged.is_cut && grpc_channel_heard_ns(fs->channel) - c->staged.since_ns > PROGRESS_WAIT_NS)
+        apply_staged(c);
+    else
+        request_progress_soon(c);
 }
 
 static void set_watch_rev(struct fs *fs, int64_t rev)
 {
     struct offline_cache *c = fs->keep;
 
-    if (!c || !c->has_tree || c->is_downloading || rev < c->tree.watch_rev)
+    if (!c || rev < c->staged.rev)
+        return;
+    apply_staged(c);
+    if (!c->has_tree || c->is_downloading || rev < c->tree.watch_rev)
         return;
     if (rev == c->tree.watch_rev && !buf_len(&c->pending))
         return;
@@ -304,12 +370,7 @@ static bool begin_range(struct offline_cache *c, unsigned index)
 
 static void finish_download(struct offline_cache *c)
 {
-    struct buf deltas = c->unapplied;
-
-    c->unapplied = (struct buf){0};
-    offline_tree_apply_frames(&c->download, buf_slice(&deltas), &c->unapplied);
-    buf_fini(&deltas);
-    if (buf_len(&c->unapplied)) {
+    if (!retry_unapplied(c, &c->download)) {
         schedule_download(c);
         return;
     }
@@ -351,6 +412,7 @@ static void start_download(void *arg)
     call_cancel(&c->call);
     offline_tree_fini(&c->download);
     buf_clear(&c->unapplied); /* the download includes these changes */
+    drop_staged(c);
     c->is_downloading = true;
     c->rev = 0;
     c->download_start_ns = clock_wall_ns();
@@ -398,19 +460,13 @@ static void request_page(void *arg)
                                (struct grpc_timeout){loop_now_ns(fs->loop) + PAGE_TIMEOUT_NS, PAGE_TIMEOUT_NS}, on_page, c);
 }
 
-static bool has_unconfirmed_frames(const struct offline_cache *c)
-{
-    return c && c->has_tree && c->file_rev > c->tree.watch_rev;
-}
-
 static void on_established(struct fs *fs)
 {
     struct offline_cache *c = fs->keep;
 
     if (!c)
         return;
-    buf_clear(&c->partial[SOURCE_FILES]); /* a new watch starts at a revision boundary */
-    buf_clear(&c->partial[SOURCE_ATTRIBUTES]);
+    c->staged.since_ns = loop_now_ns(fs->loop);
     if (c->needs_download || c->is_downloading || !c->has_tree) {
         c->needs_download = false;
         loop_timer_cancel(fs->loop, &c->retry);
@@ -431,6 +487,7 @@ static void discard(struct fs *fs)
     loop_task_cancel(fs->loop, &c->write);
     offline_tree_fini(&c->tree);
     offline_tree_fini(&c->download);
+    drop_staged(c);
     c->has_tree = c->is_downloading = c->is_rewriting = false;
     offline_file_remove(c->file);
 }
@@ -441,7 +498,9 @@ bool offline_cache_is_busy(const struct fs *fs)
 {
     const struct offline_cache *c = fs->keep;
 
-    return c && (c->is_downloading || c->is_rewriting || (c->has_tree && buf_len(&c->pending)) || offline_file_is_busy(c->file));
+    if (!c)
+        return false;
+    return c->is_downloading || c->is_rewriting || c->staged.rev || (c->has_tree && buf_len(&c->pending)) || offline_file_is_busy(c->file);
 }
 
 int offline_cache_write_error(const struct fs *fs)
@@ -558,7 +617,7 @@ enum status offline_cache_start(struct fs *fs, const char *dir, struct slice use
 /* The tree has the mount's own writes before their events arrive. */
 static bool awaits_progress(const struct offline_cache *c)
 {
-    return c && can_commit(c) && (c->file_rev > c->tree.watch_rev || c->tree.rev > c->tree.watch_rev);
+    return c && can_commit(c) && (has_unconfirmed_frames(c) || c->tree.rev > c->tree.watch_rev);
 }
 
 void offline_cache_flush(struct fs *fs)
@@ -579,7 +638,7 @@ void offline_cache_stop(struct fs *fs)
     if (!c)
         return;
     call_cancel(&c->call);
-    if (can_commit(c) && c->file_rev <= c->tree.watch_rev)
+    if (can_commit(c) && !has_unconfirmed_frames(c))
         commit(c);
     loop_timer_cancel(fs->loop, &c->retry);
     loop_timer_cancel(fs->loop, &c->touch);
@@ -588,8 +647,7 @@ void offline_cache_stop(struct fs *fs)
     offline_file_close(c->file);
     offline_tree_fini(&c->tree);
     offline_tree_fini(&c->download);
-    buf_fini(&c->partial[SOURCE_FILES]);
-    buf_fini(&c->partial[SOURCE_ATTRIBUTES]);
+    drop_staged(c);
     buf_fini(&c->unapplied);
     buf_fini(&c->pending);
     buf_fini(&c->from);
@@ -604,20 +662,37 @@ void offline_cache_stop(struct fs *fs)
 
 static void on_open(struct fs *fs)
 {
-    if (fs->keep && !fs_watch_rev(fs))
+    if (!fs->keep)
+        return;
+    if (!fs_watch_rev(fs))
         fs->keep->needs_download = true;
     else if (has_unconfirmed_frames(fs->keep))
         watch_require_progress(fs);
 }
 
+/* A download can be ahead of the watch. It may then lack the base of a delta, until the event of the key's deletion arrives. */
+static bool changes_only_contents(const struct offline_cache *c, const struct watch_batch *b)
+{
+    for (size_t n = 0; n < b->count; n++)
+        if (!b->events[n]->keeps_attributes || b->events[n]->kv->mod_revision <= c->tree.watch_rev)
+            return false;
+    return !b->cut_rev;
+}
+
 static void on_events(struct fs *fs, const struct watch_batch *b)
 {
-    apply_events(fs, SOURCE_FILES, b->files, b->file_count, b->cut_rev);
+    if (!fs->keep)
+        return;
+    take_events(fs, b->files, b->file_count, b->events[b->count - 1]->kv->mod_revision, changes_only_contents(fs->keep, b));
+    fs->keep->staged.is_cut = b->cut_rev != 0;
 }
 
 static void on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t cut_rev)
 {
-    apply_events(fs, SOURCE_ATTRIBUTES, events, count, cut_rev);
+    if (!fs->keep)
+        return;
+    take_events(fs, events, count, events[count - 1]->kv->mod_revision, false);
+    fs->keep->staged.is_cut = cut_rev != 0;
 }
 
 const struct subscriber offline_cache_subscriber = {
