@@ -49,6 +49,17 @@ static struct dir_keys keys_in(const struct op_guard *g, unsigned n, const Etcds
     return dir_keys_of(r->header ? r->header->revision : 0, marker ? marker->create_revision : 0, txn_kv(r, at + 1));
 }
 
+/* A directory can exist without a marker and a stamp. Only the keys that the request itself has read then show it. */
+static bool has_key_below(const Etcdserverpb__TxnResponse *r, struct slice prefix)
+{
+    for (size_t n = 0; n < r->n_responses; n++) {
+        const Mvccpb__KeyValue *kv = txn_kv(r, n);
+        if (kv && slice_has_prefix(slice_of(kv->key.data, kv->key.len), prefix))
+            return true;
+    }
+    return false;
+}
+
 enum status dir_guard_check(struct op *op, Etcdserverpb__TxnResponse *r)
 {
     const struct op_guard *g = &op->call.guard;
@@ -59,7 +70,7 @@ enum status dir_guard_check(struct op *op, Etcdserverpb__TxnResponse *r)
     for (unsigned n = 0; n < g->count; n++) {
         struct dir_keys now = keys_in(g, n, r, r->n_responses);
         if (!has_written && dir_identity_differs(&g->dirs[n]->identity, &now))
-            return now.marker_rev || now.stamp_rev ? ST_STALE : ST_NOT_FOUND;
+            return now.stamp_rev || has_key_below(r, ino_key(g->dirs[n])) ? ST_STALE : ST_NOT_FOUND;
         dir_identity_update(&g->dirs[n]->identity, &now);
     }
     r->n_responses -= (size_t)DIR_GUARD_RANGES * g->count;
