@@ -115,6 +115,41 @@ static void lookup_changed(fuse_req_t req, const struct replay *r, fuse_ino_t pa
         reply_entry(req, i ? i : placeholder(fs, r->job.is_dir), NULL);
 }
 
+/* The kernel fails all lookups in a removed directory, so a new directory with that name needs a new inode. */
+static void unlink_dir_inode(struct fs *fs, struct ino *i)
+{
+    if (i && i->kind == INO_DIR)
+        ino_unlink(&fs->table, i);
+}
+
+/* A lookup can be ahead of the replay. If it has found a directory since revision rev, the inode is that one's, and must stay usable. */
+static void release_if_newer(struct fs *fs, struct ino **held, int64_t rev)
+{
+    const struct ino *i = *held;
+
+    if (i && i->kind == INO_DIR && i->create_time_ns && i->attributes_rev >= rev)
+        ino_release(&fs->table, TAKE(*held));
+}
+
+static void lookup_replaced(fuse_req_t req, struct replay *r)
+{
+    release_if_newer(fs_of(req), &r->replaced, r->rev);
+    unlink_dir_inode(fs_of(req), r->replaced);
+    if (r->replaced)
+        reply_entry(req, r->replaced, NULL);
+    else
+        fuse_reply_err(req, ENOENT);
+}
+
+static void lookup_removed(fuse_req_t req, struct replay *r)
+{
+    r->is_looked_up = true;
+    release_if_newer(fs_of(req), &r->removed, r->rev);
+    if (r->job.kind == ACTION_REMOVE)
+        unlink_dir_inode(fs_of(req), r->removed);
+    reply_entry(req, r->removed ? r->removed : placeholder(fs_of(req), r->job.is_dir), NULL);
+}
+
 static void replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fs_of(req);
@@ -123,17 +158,16 @@ static void replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 
     if (!r)
         wrapped.lookup(req, parent, name);
-    else if (job->kind == ACTION_RENAME && r->replaced && matches_path(fs, &job->to, parent, name))
-        reply_entry(req, r->replaced, NULL);
-    else if (job->kind == ACTION_CREATE ? matches_path(fs, &job->at, parent, name)
-                                        : job->kind == ACTION_RENAME && matches_path(fs, &job->to, parent, name))
+    else if (job->kind == ACTION_RENAME && matches_path(fs, &job->to, parent, name))
+        lookup_replaced(req, r);
+    else if (job->kind == ACTION_CREATE && matches_path(fs, &job->at, parent, name))
         fuse_reply_err(req, ENOENT);
     else if (!matches_path(fs, &job->at, parent, name))
         lookup_ancestor(req, r, parent, name);
     else if (job->kind == ACTION_WRITE || job->kind == ACTION_SETATTR)
         lookup_changed(req, r, parent, name);
     else
-        reply_entry(req, r->removed ? r->removed : placeholder(fs, job->is_dir), NULL);
+        lookup_removed(req, r);
 }
 
 static void replay_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
@@ -209,29 +243,26 @@ static void replay_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, in
         wrapped.setattr(req, ino, attr, to_set, fi);
 }
 
+/* A name from the kernel's cache may belong to a newer file, which must not be removed or moved. ESTALE makes the kernel look it up. */
+static void reply_removal(fuse_req_t req)
+{
+    fuse_reply_err(req, fs_of(req)->replays->current->is_looked_up ? 0 : ESTALE);
+}
+
 static void replay_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     if (is_replay(req))
-        fuse_reply_err(req, 0);
+        reply_removal(req);
     else
         wrapped.unlink(req, parent, name);
 }
 
-/* The kernel fails all lookups in a removed directory, so a new directory with that name needs a new inode. */
-static void unlink_dir_inode(struct fs *fs, struct ino *i)
-{
-    if (i && i->kind == INO_DIR)
-        ino_unlink(&fs->table, i);
-}
-
 static void replay_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    if (!is_replay(req)) {
+    if (is_replay(req))
+        reply_removal(req);
+    else
         wrapped.rmdir(req, parent, name);
-        return;
-    }
-    unlink_dir_inode(fs_of(req), fs_of(req)->replays->current->removed);
-    fuse_reply_err(req, 0);
 }
 
 static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to, const char *new_name, unsigned flags)
@@ -240,8 +271,8 @@ static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
         wrapped.rename(req, parent, name, to, new_name, flags);
         return;
     }
-    unlink_dir_inode(fs_of(req), fs_of(req)->replays->current->replaced);
-    fuse_reply_err(req, 0);
+    unlink_dir_inode(fs_of(req), fs_of(req)->replays->current->replaced); /* older kernels may not look the target up */
+    reply_removal(req);
 }
 
 /* ENOSYS would make the kernel stop sending these. */

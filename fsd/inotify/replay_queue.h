@@ -20,6 +20,7 @@ struct replay {
     bool is_of_attributes;          /* the event is that of an attribute key */
     bool is_implicit;               /* a directory without a marker; the store is asked whether it appeared or vanished */
     struct ino *removed, *replaced; /* the old inodes of source and target, whose watchers need the event; held, or NULL */
+    bool is_looked_up;              /* the kernel has got the source from the thread's own lookup */
     int64_t rev;
     uint64_t last_write;   /* this mount's last write when the event arrived */
     uint64_t invalidation; /* the invalidation to wait for */
