@@ -110,7 +110,7 @@ bool watched_file_reports_pin(struct op *op)
     return true;
 }
 
-/* The kernel checks permissions against the last attributes that it has not ignored. */
+/* With default_permissions, the kernel checks access against the last attributes that it has not ignored. */
 static bool has_same_permissions(const struct stat *a, const struct stat *b)
 {
     return a->st_mode == b->st_mode && a->st_uid == b->st_uid && a->st_gid == b->st_gid;
@@ -130,7 +130,7 @@ bool watched_file_keeps_pin(struct op *op, const struct stat *attr)
         return false;
     }
     if (!op->fh && (!fh || (fh->begun && !fh->pages.has_read_pages && is_needed_by_others(op))) &&
-        has_same_permissions(attr, &i->pin->attr)) {
+        (!op->fs->options.kernel_checks || has_same_permissions(attr, &i->pin->attr))) {
         tell_attr_now(&op->fs->teller, i); /* the kernel passes an overtaken reply to its caller, but does not store it */
         return true;
     }
