@@ -306,6 +306,7 @@ static void unname(struct fs *fs, struct ino *i)
 {
     struct ino *old;
 
+    torn_note_removal(fs, i);
     i->known = false;
     i->removed = true;
     ino_unlink(&fs->table, i);
@@ -656,6 +657,7 @@ static void on_put(struct fs *fs, struct ino *i, const Mvccpb__Event *e, bool re
     } else if (is_recreated(i, kv)) {
         take_off(fs, i);
     } else if (replaced || attr_was_link(i, kv)) {
+        i->stays_torn = i->attributes.rev >= kv->mod_revision; /* the event of the attributes came first */
         take_off(fs, i);
         expire_name(fs, ino_key(i), true);
     } else {
@@ -743,6 +745,12 @@ void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
     reach_inodes(fs, e, removes);
 }
 
+/* A response can show that a file is gone before its event does. The kernel keeps the name until that event, which may now be lost. */
+static bool may_have_cached_name(const struct ino *i)
+{
+    return i->id != INO_ROOT && (i->linked || (i->removed && i->lookups));
+}
+
 void state_drop_all(struct fs *fs)
 {
     struct ino *i, *next;
@@ -756,7 +764,7 @@ void state_drop_all(struct fs *fs)
             tell_listing(&fs->teller, i);
         else
             tell_attr(&fs->teller, i);
-        if (i->linked && i->id != INO_ROOT)
+        if (may_have_cached_name(i))
             expire_name(fs, ino_key(i), false);
         if (i->kind == INO_DIR && i->linked && i->lookups) /* a listing replaces the kernel's other absent names, but not this one */
             tell_name(&fs->teller, i, slice_of_text("%value"), false);

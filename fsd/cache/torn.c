@@ -35,6 +35,20 @@ void torn_note_event(struct fs *fs, const struct ino *i, int64_t rev)
         fs->cache->torn_rev = rev;
 }
 
+void torn_note_removal(const struct fs *fs, struct ino *i)
+{
+    bool has_newer_attributes = lacks_content(fs, i) && i->attributes.rev > fs_watch_rev(fs);
+
+    if (i->linked && (lacks_attributes(fs, i) || has_newer_attributes))
+        i->stays_torn = true;
+}
+
+/* The kernel does not retry an fstat(2), and the retry through a bind mount reaches the same inode. */
+bool torn_rejects_stat(const struct op *op)
+{
+    return op->ino->stays_torn && !ino_is_open(op->ino) && !open_retries_is_recent(&op->fs->ops->retries, op_pid(op), op->begun_ns);
+}
+
 bool torn_request_progress(struct fs *fs)
 {
     if (!fs_watch_is_up(fs) || fs->cache->torn_rev <= fs->cache->progress_rev)

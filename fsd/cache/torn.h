@@ -16,6 +16,10 @@ bool torn_is(const struct fs *fs, const struct ino *i);
 void torn_await_attributes(struct ino *i, int64_t rev);
 /* Call it after an event of revision rev has changed the inode. */
 void torn_note_event(struct fs *fs, const struct ino *i, int64_t rev);
+/* Call it before the inode loses its name. */
+void torn_note_removal(const struct fs *fs, struct ino *i);
+/* Returns whether a getattr has to fail with ESTALE, so that the kernel looks up the file that has the name of op->ino now. */
+bool torn_rejects_stat(const struct op *op);
 /* Requests a progress notification if an event has torn an inode since the last one, and returns whether that is so. */
 bool torn_request_progress(struct fs *fs);
 /* Repeats a read of op->ino that an event has overtaken, or fails op at its deadline. */

@@ -316,7 +316,9 @@ static void find_again(struct op *op)
 static void on_found(struct op *op, struct ino *i)
 {
     (void)i;
-    if (page_cache_delays_stat(op))
+    if (torn_rejects_stat(op))
+        op_fail(op, ESTALE);
+    else if (page_cache_delays_stat(op))
         op_pause_until(op, loop_now_ns(op->fs->loop) + NS_PER_MS, find_again);
     else
         reply_attr(op, true);
