@@ -1,0 +1,350 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One seed of the trial of the mount's caches (doc/testing.md).
+
+A round makes changes and injects faults while readers use the mounts. Then the faults end, the readers' answers are judged, and every
+mount and offline cache must converge. A seed fixes the options, the changes and the faults, but not their timing.
+"""
+
+import collections
+import contextlib
+import itertools
+import os
+import pathlib
+import random
+import shutil
+import subprocess
+import time
+
+import h2c
+import history_readers as calls
+import kv
+import mounts
+import relays
+import servers
+from history_changes import DIRECTORIES, FILES, PREFIX, Changes
+from history_oracle import ABSENT, DIRECTORY, FILE, LINK, Answer, History, Key
+from history_readers import LINEARIZABLE, PLAIN, Readers, facts_of
+from tolerances import Tolerance
+from waiting import PATIENCE_SECONDS, wait_until
+
+STEPS = 60  # of a round
+HOT_FILES = 3  # get half of a round's changes and calls
+FAULT_CHANCE = 0.12  # of each step
+CONVERGENCE_SECONDS = 30  # of an idle mount; the kernel remembers an absent name for 5 s
+SHOWN_OBJECTIONS = 2  # of each kind
+INIT_OPTIONS = ["_netdev", "nofail", "allow_other", "wait=86400"]  # of raftctl init, without TLS
+IS_ROOT = os.geteuid() == 0
+EMPTY_LISTING = Tolerance("history: a directory that is removed after its open lists nothing, as on a disk")
+STALE_NAME = Tolerance("history: a call fails with ESTALE while its file or a directory above it is replaced")
+
+
+class FaultyLink(relays.Relay):
+    """Delays responses by `delay_seconds`. After `bytes_left` of them, it cuts the connection and refuses new ones until heal()."""
+
+    delay_seconds, bytes_left = 0, None
+
+    def heal(self):
+        with self._open_lock:
+            self.delay_seconds, self.bytes_left, self.is_refusing = 0, None, False
+
+    def _forward_responses(self, client, server):
+        while data := server.recv(relays.CHUNK_BYTES):
+            time.sleep(self.delay_seconds)
+            with self._open_lock:
+                passed = data[: self.bytes_left]
+                if self.bytes_left is not None:
+                    self.bytes_left -= len(passed)
+                self.is_refusing |= passed != data
+            client.sendall(passed)
+            if passed != data:
+                return
+
+
+Observer = collections.namedtuple("Observer", "name mount link readers opens_files cache")
+
+
+def draw_habits(generator, options, is_apart):
+    """Leaves out the combinations for which READING in raftfs(8) allows two revisions in one set of pages."""
+    habits = ["list", "stat", "read", "hold", "map", "splice"]
+    if "inotify" in options:
+        shares_pages = is_apart or {"allow_other", "default_permissions"} & set(options)
+        excluded = ["map", "splice"] if generator.random() < 0.5 or shares_pages else ["hold"]
+        habits = [habit for habit in habits if habit not in excluded]
+    if "allow_other" in options:
+        habits.append("stranger")
+    chances = {PLAIN: 0.8, LINEARIZABLE: generator.choice([0, 0.6, 0.6])}
+    return [(habit, view) for view, chance in chances.items() for habit in habits if generator.random() < chance] + [("check", PLAIN)]
+
+
+def can_unshare():
+    return subprocess.run(["unshare", "--pid", "--fork", "true"], capture_output=True, check=False).returncode == 0
+
+
+def identity(path):
+    found = os.lstat(path)
+    return {"inode": found.st_ino, "mtime": found.st_mtime_ns}
+
+
+class Trial(contextlib.ExitStack):
+    def __init__(self, seed, server, raftfs, scratch):
+        super().__init__()
+        self.judged = 0
+        self._random, self._server, self._raftfs, self._scratch = random.Random(seed), server, raftfs, scratch
+        self._has_faults = seed % 4 != 0
+        self._is_etcd = "etcd" in os.path.basename(server)
+        self._history = History(PREFIX, (os.geteuid(), os.getegid()))
+        self._committed = scratch / "committed"
+        self._objections = collections.defaultdict(list)
+
+    def run(self, rounds):
+        """Fails after the first round with a wrong answer."""
+        self._start()
+        for number in range(rounds):
+            print(f"round {number}")
+            if number % 3 == 2:
+                self._write_everywhere()
+            else:
+                self._read_during_changes()
+            self._check_convergence(is_last=number == rounds - 1)
+            assert not self._objections, self._report()
+
+    # ---- the site ----
+
+    def _start(self):
+        self._cluster = self.enter_context(servers.Cluster(self._server, self._random.choice([1, 3]), self._scratch))
+        if not self._is_etcd and len(self._cluster.nodes) > 1:
+            servers.wait_version_raised(self._cluster)
+        self._changes = Changes(self._random, self._cluster, self._scratch)
+        commit = self._random.choice(["auto", "auto", "write", "close"])
+        self._writer = self.enter_context(self._mount(self._cluster.endpoints(), [f"commit={commit}"]))
+        self._committed.touch()
+        for path in FILES:
+            self._change(self._random.choice([self._changes.overwrite, self._changes.put]), self._writer, path)
+        self._record_history()
+        keeps = self._random.sample([True, False, self._random.random() < 0.3], 3)
+        self._observers = [self._start_observer(number, keep) for number, keep in enumerate(keeps)]
+        self._wait_idle()
+
+    def _mount(self, source, options=(), program=None):
+        options = [f"prefix={PREFIX}", f"timeout={PATIENCE_SECONDS}", *options]
+        return mounts.Mount(program or self._raftfs, source, options, life_seconds=3 * mounts.LIFE_SECONDS)
+
+    def _start_observer(self, number, keeps):
+        """The first observer opens no file, because an open can repair what a listing or a stat got wrong."""
+        generator = random.Random(self._random.random())
+        name, program, cache = f"mount {number}", None, self._scratch / f"cache{number}" if keeps else None
+        options = [option for option in ("inotify", "max_staleness=1h", "batch_copies") if generator.random() < 0.3]
+        options += generator.choice([[], ["default_permissions"], INIT_OPTIONS * IS_ROOT, INIT_OPTIONS * IS_ROOT])
+        options += [f"keep={cache}"] * keeps
+        if is_apart := generator.random() < 0.25 and can_unshare():
+            program = str(self._scratch / f"apart{number}")
+            pathlib.Path(program).write_text(f'#!/bin/sh\nexec unshare --pid --fork --kill-child "{self._raftfs}" "$@"\n')
+            os.chmod(program, 0o755)
+        habits = draw_habits(generator, options, is_apart) if number else [("list", PLAIN)]
+        print(f"{name}: options {options}, own PID namespace: {is_apart}, readers {habits}")
+        link = self.enter_context(FaultyLink(generator.choice(self._cluster.nodes).client_port))
+        mount = self.enter_context(self._mount(link.url, options, program))
+        readers = self.enter_context(contextlib.closing(Readers(mount.path, self._committed, habits)))
+        self.callback(link.heal)
+        return Observer(name, mount, link, readers, number > 0, cache)
+
+    def _call(self, request, *arguments):
+        """Repeats a request of the trial itself during an election."""
+
+        def attempt():
+            with contextlib.suppress(h2c.CallFailed), self._cluster[0].channel() as channel:
+                return request(channel, *arguments)
+
+        return wait_until("the store responds", attempt)
+
+    def _record_history(self):
+        """Watches all keys up to the current revision. It must run before each compaction."""
+        last = self._call(kv.revision)
+        with self._cluster[0].channel() as channel:
+            channel.open(kv.WATCH, h2c.field(1, h2c.field(1, b"\0") + h2c.field(2, b"\0") + h2c.field(3, self._history.revision + 1)))
+            while self._history.revision < last:
+                events = map(decode_event, channel.message().get(11, []))
+                for revision, group in itertools.groupby(events, lambda event: event[0]):
+                    self._history.apply(revision, [event[1:] for event in group])
+
+    # ---- changes and faults ----
+
+    def _change(self, change, mount, path):
+        failure = ""
+        try:
+            change(pathlib.Path(mount.path), path)
+        except (OSError, h2c.CallFailed) as error:
+            failure = error
+        except subprocess.CalledProcessError as error:
+            failure = error.stderr
+        revision = self._call(kv.revision)
+        os.truncate(self._committed, revision)
+        print(f"  up to revision {revision}: {change.__name__} {path} {failure}")
+
+    def _cut(self, observer):
+        observer.link.bytes_left = int(2 ** self._random.uniform(4, 16))
+
+    def _delay(self, observer):
+        observer.link.delay_seconds = self._random.choice([0.002, 0.02])
+
+    def _heal(self):
+        for observer in self._observers:
+            observer.link.heal()
+
+    def _reconnect(self, _):
+        """Waits for the watches, so that the next changes reach them as events."""
+        self._heal()
+        wait_until("the watches resume", lambda: not any({"quorum", "watch"} & observer.mount.pending() for observer in self._observers))
+
+    def _compact(self, _):
+        self._record_history()
+        with contextlib.suppress(h2c.CallFailed):  # it may be compacted already
+            self._cluster[0].call(kv.COMPACT, h2c.field(1, self._history.revision - self._random.choice([0, 0, 1, 5])) + h2c.field(2, 1))
+
+    def _compact_at_the_cut(self, observer):
+        """The watch resumes at the oldest revision that the store still has, or just misses it. A response may be faster."""
+        observer.link.bytes_left = 0
+        paths = self._random.sample(FILES, self._random.randint(1, 3))
+        for path in paths:
+            self._change(self._random.choice([self._changes.draw(), self._changes.delete]), self._writer, path)
+        self._compact(observer)
+        observer.link.heal()
+        self._probe(observer, paths[0])
+        self._reconnect(observer)
+
+    def _probe(self, observer, path):
+        """Follows a change more closely than the readers do."""
+        floor = self._committed.stat().st_size
+        answer = Answer(f"{LINEARIZABLE} probe", path, floor, facts_of(calls.lstat, observer.mount.linearizable(path)))
+        self._record_history()
+        self._judge(observer.name, [answer])
+
+    def _append_to_open_file(self, observer, path):
+        with contextlib.ExitStack() as stack:
+            with contextlib.suppress(OSError):
+                calls.read_all(stack.enter_context(calls.opened(observer.mount.linearizable(path))))
+            observer.link.delay_seconds = 0.02  # the event arrives together with the response to the stat
+            self._change(self._changes.append, self._writer, path)
+            self._probe(observer, path)
+        observer.link.heal()
+
+    def _restart(self, _):
+        node = self._random.choice(self._cluster.nodes)
+        node.kill9()
+        node.start()
+
+    def _inject_fault(self):
+        if self._has_faults and self._random.random() < FAULT_CHANCE:
+            weights = {self._cut: 7, self._delay: 2, self._reconnect: 3, self._compact: 4, self._compact_at_the_cut: 2, self._restart: 0.5}
+            fault = self._random.choices(list(weights), list(weights.values()))[0]
+            observer = self._random.choice(self._observers)
+            print(f"  fault: {fault.__name__[1:]} ({observer.name})")
+            fault(observer)
+
+    def _draw_files(self):
+        return FILES + self._random.sample(FILES, HOT_FILES) * (len(FILES) // HOT_FILES)
+
+    def _read_during_changes(self):
+        files = self._draw_files()
+        active = [observer for observer in self._observers if self._random.random() < 0.75]  # nothing repairs the caches of an idle mount
+        for observer in active:
+            observer.readers.start(self._random.random(), self._history.revision, files, DIRECTORIES)
+        for _ in range(STEPS):
+            self._inject_fault()
+            self._change(self._changes.draw(), self._writer, self._random.choice(files))
+            time.sleep(self._random.choice([0, 0, 0.005, 0.03]))  # varies how much the readers cache between two changes
+        self._heal()
+        answers = [observer.readers.stop() for observer in active]
+        self._record_history()
+        for observer, own in zip(active, answers, strict=True):
+            self._judge(observer.name, own)
+        for observer in self._observers[1:]:
+            for path in self._random.sample(FILES, 2):
+                self._append_to_open_file(observer, path)
+
+    def _write_everywhere(self):
+        """The readers pause, because the history does not have a mount's uncommitted writes."""
+        files = self._draw_files()
+        for observer in self._observers:
+            observer.readers.close_files()
+        for _ in range(STEPS):
+            self._inject_fault()
+            observer = self._random.choice(self._observers)
+            mount = observer.mount if observer.link.bytes_left is None else self._writer
+            print(f"  through {observer.name if mount is observer.mount else 'the writer'}:", end="")
+            self._change(self._changes.draw(), mount, self._random.choice(files))
+        self._heal()
+
+    # ---- judging ----
+
+    def _is_tolerated(self, answer):
+        if answer.facts == {"names": ()}:
+            return EMPTY_LISTING.accepts(not self._history.objection(answer._replace(facts={"kind": ABSENT})))
+        return STALE_NAME.accepts(answer.facts == {"error": "ESTALE"} and self._history.was_replaced(answer.path, answer.floor))
+
+    def _judge(self, name, answers):
+        self.judged += len(answers)
+        for answer in answers:
+            if (objection := self._history.objection(answer)) and not self._is_tolerated(answer):
+                self._objections[name, answer.call, answer.facts.get("error")].append(objection)
+
+    def _report(self):
+        kinds = self._objections.items()
+        return "\n" + "\n".join(f"{name}, 1 of {len(texts)}, {text}" for (name, *_), texts in kinds for text in texts[:SHOWN_OBJECTIONS])
+
+    def _wait_idle(self):
+        """A mount reaches the revision of a key outside its prefix only when all of its watches have."""
+        self._call(kv.put, b"/outside", b"")
+        for mount in [self._writer] + [observer.mount for observer in self._observers]:
+            mount.wait_idle()
+        self._record_history()
+
+    def _survey(self, mount, call, kind):
+        paths = [path for path in self._history.paths() if kind in (None, self._history.newest(path)["kind"])]
+        return [Answer(f"final {call.__name__}", path, self._history.revision, facts_of(call, mount.at(path))) for path in paths]
+
+    def _check_tree(self, name, mount, opens_files=True, seconds=CONVERGENCE_SECONDS):
+        """lstat comes first, because the other calls can repair its result."""
+        surveys = [(calls.lstat, None), (calls.listdir, DIRECTORY)] + [(calls.readlink, LINK), (calls.read, FILE)] * opens_files
+        deadline = time.monotonic() + seconds
+        for call, kind in surveys:
+            while any(map(self._history.objection, answers := self._survey(mount, call, kind))) and time.monotonic() < deadline:
+                time.sleep(0.1)
+            self._judge(name, answers)
+
+    def _check_offline_cache(self, observer):
+        copy = self._scratch / "copy"
+        shutil.rmtree(copy, ignore_errors=True)
+        copy.mkdir()
+        shutil.copy2(observer.cache / "tree", copy)
+        with FaultyLink(None) as link:
+            link.is_refusing = True
+            with self._mount(link.url, [f"keep={copy}"]) as mount:
+                self._check_tree(f"the offline cache of {observer.name}", mount, seconds=0)
+
+    def _check_identities(self, name, mount, fresh):
+        """The history has neither inode numbers nor times, so a fresh mount is their oracle. etcd stores no times."""
+        for found, expected in zip(self._survey(mount, identity, FILE), fresh, strict=True):
+            self.judged += 1
+            if any(found.facts.get(fact) != expected.facts.get(fact) for fact in ["inode"] + ["mtime"] * (not self._is_etcd)):
+                self._objections[name, found.call].append(f"/{found.path} has {found.facts}, but {expected.facts} on a fresh mount")
+
+    def _check_convergence(self, is_last):
+        self._wait_idle()
+        with self._mount(self._cluster[0].client_url) as fresh:
+            self._check_tree("a fresh mount", fresh, seconds=0)
+            identities = self._survey(fresh, identity, FILE)
+        self._check_tree("the writer", self._writer)
+        self._check_identities("the writer", self._writer, identities)
+        for observer in self._observers:
+            self._check_tree(observer.name, observer.mount, observer.opens_files or is_last)
+            self._check_identities(observer.name, observer.mount, identities)
+            if observer.cache:
+                self._check_offline_cache(observer)
+
+
+def decode_event(message):
+    """Returns (revision, key, Key or None) of an mvccpb.Event."""
+    event = h2c.parse(message)
+    fields = {number: values[0] for number, values in h2c.parse(event[2][0]).items()}
+    return fields[3], fields[1].decode("latin-1"), None if event.get(1) else Key(fields.get(5, b""), fields[2], fields[3])
