@@ -396,6 +396,9 @@ void attr_on_event(struct fs *fs, const Mvccpb__Event *e)
         buf_append_slice(&key, directory);
         buf_append_slice(&key, component);
         heard_note(&fs->store->heard, buf_slice(&key), e->kv->mod_revision);
+        i = ino_find(&fs->table, VIEW_LINEARIZABLE, INO_FILE, buf_slice(&key));
+        if (i) /* it takes later content from the watch, but no attributes */
+            torn_await_attributes(i, e->kv->mod_revision);
         i = ino_find(&fs->table, VIEW_PLAIN, dir ? INO_DIR : INO_FILE, buf_slice(&key));
         if (i) {
             ino_hold(i);

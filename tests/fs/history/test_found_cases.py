@@ -228,3 +228,16 @@ def test_an_outdated_name_mixes_no_exchanged_files_on_etcd(mount_on, tmp_path):
             proxy.cut()
             lookup.result()
             assert found.result() in (old, new)
+
+
+def test_a_stat_after_a_linearizable_listing_is_of_one_revision(raftd, mount_on, tmp_path, clock):
+    with servers.Node(raftd, tmp_path) as node:
+        mount, other = mount_on(node, clock=clock), mount_on(node)
+        write(other.at("f"), b"1")
+        mount.wait_idle()
+        with clock.slowed():  # the listing still answers the stat
+            os.listdir(mount.linearizable())
+            os.chmod(other.at("f"), 0o600)
+            write(other.at("f"), b"secret")
+            wait_until("the events have arrived", lambda: "watch" not in mount.pending())
+            assert size_and_mode(mount.linearizable("f")) in ((1, 0o644), (1, 0o600), (6, 0o600))
