@@ -400,7 +400,12 @@ static void tell_twin(struct fs *fs, const struct ino *i, const Mvccpb__KeyValue
     if (!plain || !plain->mod_rev || plain->mod_rev >= kv->mod_revision)
         return;
     ino_hold(plain);
-    tell_attr(&fs->teller, learn(fs, plain, kv));
+    if (attr_was_link(plain, kv)) {
+        take_off(fs, plain);
+        expire_name(fs, ino_key(plain), true);
+    } else {
+        tell_attr(&fs->teller, learn(fs, plain, kv));
+    }
     ino_release(&fs->table, plain);
 }
 

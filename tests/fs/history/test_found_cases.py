@@ -241,3 +241,15 @@ def test_a_stat_after_a_linearizable_listing_is_of_one_revision(raftd, mount_on,
             write(other.at("f"), b"secret")
             wait_until("the events have arrived", lambda: "watch" not in mount.pending())
             assert size_and_mode(mount.linearizable("f")) in ((1, 0o644), (1, 0o600), (6, 0o600))
+
+
+def test_a_linearizable_read_leaves_no_link_where_a_file_is(proxy, mount_on, other, keys):
+    os.symlink("nowhere", other.at("f"))
+    mount = mount_on(proxy)
+    mount.wait_idle()
+    assert os.path.islink(mount.at("f"))
+    with proxy.without_watch():
+        keys.put(b"f", b"content")
+        assert read(mount.linearizable("f")) == b"content"
+    mount.wait_idle()
+    assert not os.path.islink(mount.at("f")) and read(mount.at("f")) == b"content"
