@@ -464,6 +464,7 @@ def test_a_link_whose_key_is_written_is_a_plain_file(two, keys):
             assert not os.path.islink(path)
         os.unlink(mount.at("l"))
         wait_until("it is gone", lambda: not os.path.lexists(two[0].at("l")))
+        two[1].wait_idle(ignore=["delayed-invalidations"])  # it must not take this link for the next one
 
 
 def test_a_link_and_a_file_replace_each_other(two):
