@@ -46,12 +46,17 @@ def touch_all(groups):
     return b"".join(field(2, field(4, request)) for request in nested)
 
 
+def has_overflowed_segment(node):
+    return any(path.with_suffix(".tdb").exists() for path in node.files("member/store/*.overflow0"))
+
+
 @pytest.mark.full
 @pytest.mark.skipif(not os.environ.get("RAFTFS_HUGE"), reason="takes minutes and gigabytes: set RAFTFS_HUGE=1")
 def test_a_revision_that_release_0_3_0_could_not_flush_is_flushed(raftd, disk_path):
     """One transaction writes 3.6 GiB, which needs a second TDB file."""
     groups = [[b"/big/%d/%d" % (group, i) for i in range(64)] for group in range(39)]
     value = b"v" * 1_550_000
+    patience_seconds = 10 * servers.PATIENCE_SECONDS  # for each step that handles all of it
     with servers.Node(releases.program("raftd", "d41f0b5"), disk_path, flags=[f"--quota-backend-bytes={32 << 30}"]) as node:
         servers.wait_version_raised([node])
         with node.channel() as channel:
@@ -61,11 +66,12 @@ def test_a_revision_that_release_0_3_0_could_not_flush_is_flushed(raftd, disk_pa
         revision = kv.revision(node) + 1
         with contextlib.suppress(h2c.CallFailed):  # applying it can take longer than the request timeout
             node.call(bulk.TXN, touch_all(groups))
-        wait_until("the flush fails", lambda: alarms(node))
+        wait_until("the flush fails", lambda: alarms(node), patience_seconds)
         node.kill9()
         node.program = raftd
-        node.start()
-        wait_until("the revision is flushed", lambda: [p for p in node.files("member/store/*.overflow0") if p.with_suffix(".tdb").exists()])
+        node.start(wait=False)
+        node.wait_ready(patience_seconds)
+        wait_until("the revision is flushed", lambda: has_overflowed_segment(node), patience_seconds)
         wait_until("the member accepts writes", lambda: accepts(node, b"/next"))
         assert kv.revision(node) == revision + 1
         node.kill9()
