@@ -29,6 +29,8 @@
 #define PROGRESS_NS (5 * NS_PER_S)
 #define FORBIDDEN_RETRY_NS (3 * NS_PER_S)
 #define PREFETCHED_RESPONSES_MAX (4 * LARGE_VALUE_FETCHES_MAX)
+#define HOLD_NS_MAX (3 * NS_PER_S) /* a response follows its own event sooner, however long its request took */
+#define HELD_HEADER_BYTES 16u
 #define TREE 0 /* the index of the prefix in directory_ranges_of() */
 
 /* The watch on one range of the mount. Each has its own position, because a stream can end between the responses of two watches. */
@@ -50,7 +52,7 @@ struct fs_watch {
     bool was_cut;        /* an established stream has ended, and no new one was tried yet */
     bool awaits_history; /* it resumes when the history is verified */
     unsigned holds;      /* renames and unlinks in progress that delay events */
-    struct buf held;     /* the delayed responses: 8 bytes of length, message, ... */
+    struct buf held;     /* the delayed responses: 8 bytes of arrival time, 8 bytes of length, message, ... */
     struct large_values values;
     struct loop_task catch_up;
     struct loop_timer retry, tick;
@@ -303,11 +305,11 @@ static void on_message(void *arg, struct slice message)
 
     if (!fs->watch->holds && !fs->ops->count && !buf_len(&fs->watch->held) && take_message(fs, message))
         return;
-    p = buf_reserve(&fs->watch->held, 8 + message.len);
+    p = buf_reserve(&fs->watch->held, HELD_HEADER_BYTES + message.len);
+    p = put_le64(p, (uint64_t)loop_now_ns(fs->loop));
     put_bytes(put_le64(p, message.len), message.data, message.len);
-    buf_commit(&fs->watch->held, 8 + message.len);
-    if (!fs->watch->holds)
-        loop_task_queue(fs->loop, &fs->watch->catch_up);
+    buf_commit(&fs->watch->held, HELD_HEADER_BYTES + message.len);
+    loop_task_queue(fs->loop, &fs->watch->catch_up);
 }
 
 void watch_hold(struct fs *fs)
@@ -323,16 +325,29 @@ void watch_release(struct fs *fs)
         loop_task_queue(fs->loop, &fs->watch->catch_up);
 }
 
+struct held_response {
+    int64_t arrived_ns;
+    struct slice message;
+};
+
+static struct held_response first_held(struct slice held)
+{
+    struct reader r = reader_of(held);
+    int64_t arrived_ns = (int64_t)read_le64(&r);
+    uint64_t len = read_le64(&r);
+
+    return (struct held_response){arrived_ns, read_slice(&r, len)};
+}
+
 static void prefetch_values(struct fs *fs)
 {
     struct slice rest = buf_slice(&fs->watch->held);
 
     for (unsigned n = 0; n < PREFETCHED_RESPONSES_MAX && rest.len; n++) {
-        struct reader r = reader_of(rest);
-        uint64_t len = read_le64(&r);
-        if (!large_values_prefetch(&fs->watch->values, read_slice(&r, len)))
+        struct slice message = first_held(rest).message;
+        if (!large_values_prefetch(&fs->watch->values, message))
             return;
-        rest = slice_behind(rest, 8 + len);
+        rest = slice_behind(rest, HELD_HEADER_BYTES + message.len);
     }
 }
 
@@ -340,19 +355,23 @@ static void catch_up(void *arg)
 {
     struct fs *fs = arg;
     struct buf waiting = fs->watch->held;
+    int64_t held_since_ns = fs->watch->holds ? loop_now_ns(fs->loop) - HOLD_NS_MAX : INT64_MAX;
 
-    if (fs->watch->holds || large_values_is_fetching(&fs->watch->values))
-        return; /* the end of either queues this task again */
+    if (large_values_is_fetching(&fs->watch->values))
+        return; /* its end queues this task again */
     fs->watch->held = (struct buf){0};
     while (buf_len(&waiting)) {
-        struct reader r = reader_of(buf_slice(&waiting));
-        uint64_t len = read_le64(&r);
-        if (!take_message(fs, read_slice(&r, len))) {
+        struct held_response first = first_held(buf_slice(&waiting));
+        if (first.arrived_ns > held_since_ns) {
+            fs->watch->held = waiting;
+            return;
+        }
+        if (!take_message(fs, first.message)) {
             fs->watch->held = waiting;
             prefetch_values(fs);
             return;
         }
-        buf_consume(&waiting, 8 + len);
+        buf_consume(&waiting, HELD_HEADER_BYTES + first.message.len);
     }
     buf_fini(&waiting);
 }
@@ -429,6 +448,8 @@ static void on_progress_time(void *arg)
     struct fs *fs = arg;
 
     watch_ask_progress(fs);
+    if (fs->watch->holds)
+        loop_task_queue(fs->loop, &fs->watch->catch_up);
     NOTIFY_SUBSCRIBERS(fs, on_tick, fs);
     loop_timer_set(fs->loop, &fs->watch->tick, loop_now_ns(fs->loop) + progress_every_ns(fs));
 }

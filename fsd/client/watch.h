@@ -29,7 +29,10 @@ void watch_ask_progress(struct fs *fs);
 /* For a subscriber's on_open: makes the new stream respond to progress requests even if the store gets no further write. */
 void watch_require_progress(struct fs *fs);
 
-/* Delays events until the matching release, so that the mount does not take its own rename for another client's delete. */
+/*
+ * Delays events until the matching release, so that the mount does not take its own rename for another client's delete. No event waits
+ * for more than 8 seconds.
+ */
 void watch_hold(struct fs *fs);
 void watch_release(struct fs *fs);
 

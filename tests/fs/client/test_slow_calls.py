@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A slow call, for which the kernel holds the lock of a directory, does not keep the mount stale."""
 
+import concurrent.futures
 import errno
 import os
 
@@ -45,3 +46,19 @@ def test_a_rename_that_loses_every_race_releases_its_directory(raftfs, store, ke
     ):
         assert refusal(lambda: os.rename(mount.at("log"), mount.at("log.1"))) == errno.EAGAIN
     assert keys.version(b"log") <= 12 and list(keys.all()) == [b"log"]
+
+
+def test_a_slow_rename_holds_back_no_other_change(store, mount_on, keys, clock):
+    keys.put(b"slow/f", b"a long upload")
+    keys.put_all([b"d/removed", b"d/other"])
+    with CountingProxy(store.leader().client_port, clock) as proxy, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        mount = mount_on(None, "timeout=3600", source=proxy.url, clock=clock)
+        mount.wait_idle()
+        os.stat(mount.at("d/removed"))
+        with proxy.holding(containing=b"a long upload") as wait_held:
+            call = pool.submit(os.rename, mount.at("slow/f"), mount.at("slow/g"))
+            wait_held()
+            keys.delete(b"d/removed")
+            wait_until("the removal is seen", lambda: clock.advance(0.5) or not os.path.exists(mount.at("d/removed")))
+        call.result()
+        assert read(mount.at("slow/g")) == b"a long upload"
