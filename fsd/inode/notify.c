@@ -64,6 +64,7 @@ struct notifier {
     uint64_t last;
     uint64_t flushed;        /* the last number that notifier_flush_attributes has handled */
     _Atomic uint64_t done;
+    _Atomic uint64_t passed; /* like done, without the notices of bypassed senders */
     uint64_t awaited;
     struct loop_wake *wake; /* when that is done; NULL: nobody waits */
     bool stopping;
@@ -199,6 +200,9 @@ static void update_done(struct notifier *n)
 {
     uint64_t oldest = STAILQ_EMPTY(&n->list) ? n->last + 1 : STAILQ_FIRST(&n->list)->number;
 
+    if (n->active->current)
+        oldest = n->active->current->number;
+    atomic_store(&n->passed, oldest - 1);
     for (const struct sender *s = n->senders; s < n->senders + THREADS_MAX; s++)
         if (s->current && s->current->number < oldest)
             oldest = s->current->number;
@@ -326,6 +330,11 @@ void notifier_deliver(struct notifier *n, enum notice_kind kind, uint64_t ino)
 bool notifier_is_done(const struct notifier *n, uint64_t number)
 {
     return atomic_load(&n->done) >= number;
+}
+
+bool notifier_has_passed(const struct notifier *n, uint64_t number)
+{
+    return atomic_load(&n->passed) >= number;
 }
 
 void notifier_await(struct notifier *n, uint64_t number, struct loop_wake *wake)

@@ -42,6 +42,8 @@ void notifier_deliver(struct notifier *n, enum notice_kind kind, uint64_t ino);
 bool notifier_bypass(struct notifier *n);
 /* Returns whether this notice and all earlier ones have been delivered. */
 bool notifier_is_done(const struct notifier *n, uint64_t number);
+/* Returns whether this notice and all earlier ones have been delivered or bypassed. */
+bool notifier_has_passed(const struct notifier *n, uint64_t number);
 /* Wake the loop when it has been, be that now. One number is awaited at a time: the last that was asked for. */
 void notifier_await(struct notifier *n, uint64_t number, struct loop_wake *wake);
 /*

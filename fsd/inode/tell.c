@@ -11,6 +11,7 @@
 
 #define LATELY_NS NS_PER_S /* a process that was answered has run again by then, on a busy machine too */
 #define BYPASS_NS (NS_PER_S / 2)
+#define BLOCKED_WAIT_NS (6 * NS_PER_S) /* by then the kernel has forgotten the absent names of the blocked directory */
 
 struct notice_again {
     TAILQ_ENTRY(notice_again) link;
@@ -53,6 +54,13 @@ static void on_bypass_timer(void *arg)
         t->blocked_ns = loop_now_ns(t->loop);
     if (t->blocked_ns || !notifier_is_done(t->notifier, t->last))
         schedule_bypass(t);
+}
+
+bool teller_allows_report(const struct teller *t, uint64_t number)
+{
+    if (t->blocked_ns && loop_now_ns(t->loop) - t->blocked_ns > BLOCKED_WAIT_NS)
+        return notifier_has_passed(t->notifier, number);
+    return notifier_is_done(t->notifier, number);
 }
 
 static uint64_t queue(struct teller *t, enum notice_kind kind, uint64_t ino, struct slice name)

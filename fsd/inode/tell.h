@@ -40,6 +40,9 @@ uint64_t tell_hash(uint64_t ino, struct slice name);
 /* A look-up of this name is being answered; this inode is being made known to the kernel. */
 void teller_note(struct teller *t, uint64_t hash);
 
+/* Returns whether a program may learn of the changes up to this notice. Names that a slow call keeps outdated delay that only briefly. */
+bool teller_allows_report(const struct teller *t, uint64_t number);
+
 void tell_attr(struct teller *t, struct ino *i);
 /* Invalidates the attributes before it returns, however long the queued notices take. */
 void tell_attr_now(struct teller *t, struct ino *i);

@@ -224,7 +224,7 @@ static void release_lines(void *arg)
     struct watch_reader *f;
     bool has_more = true;
 
-    while (has_more && notifier_is_done(fs->teller.notifier, all->invalidation)) {
+    while (has_more && teller_allows_report(&fs->teller, all->invalidation)) {
         has_more = false;
         TAILQ_FOREACH (f, &all->all, link) {
             has_more = watch_buffer_advance(&f->buffer) || has_more;

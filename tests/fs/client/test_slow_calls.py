@@ -4,6 +4,7 @@
 import concurrent.futures
 import errno
 import os
+import select
 
 import mounts
 from call_counts import CountingProxy
@@ -17,13 +18,14 @@ def test_other_directories_stay_current(store, mount_on, keys, clock):
         mount = mount_on(None, "timeout=3600", source=proxy.url, clock=clock)
         mount.wait_idle()
         assert read(mount.at("d/removed")) == read(mount.at("d/changed"))
-        with blocked_invalidation(mount, proxy, keys):
+        with open(mount.at(".watch/d/changed"), "rb", buffering=0) as lines, blocked_invalidation(mount, proxy, keys):
             keys.delete(b"slow/old")
             keys.delete(b"d/removed")
             keys.put(b"d/changed", b"longer")
             wait_until("the removal is seen", lambda: not os.path.exists(mount.at("d/removed")))
             wait_until("the change is seen", lambda: os.stat(mount.at("d/changed")).st_size == len(b"longer"))
             wait_until("health reports it", lambda: clock.advance(0.5) or read(mount.at(".status/health")) == b"behind\n")
+            wait_until("the change is reported", lambda: select.select([lines], [], [], 0)[0])
         mount.wait_idle()
         assert not os.path.exists(mount.at("slow/old"))
         wait_until("the mount is healthy", lambda: read(mount.at(".status/health")) == b"ok\n")
