@@ -368,7 +368,7 @@ static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
         return;
     }
     i->attributes_known = a.rev && attributes_belong(&a, &f) && attributes_are_of_link(&a, &f) == attr_is_link(i);
-    if (e->kv->mod_revision > fs_watch_rev(fs) && i->cached_readers)
+    if (e->kv->mod_revision > fs_watch_rev(fs) && !TAILQ_EMPTY(&i->readers))
         i->attributes_known = false; /* the readers may keep older content than these attributes are for */
     if (i->attributes_known) {
         retain(fs, i, e->kv);

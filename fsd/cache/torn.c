@@ -49,6 +49,15 @@ bool torn_rejects_stat(const struct op *op)
     return op->ino->stays_torn && !ino_is_open(op->ino) && !open_retries_is_recent(&op->fs->ops->retries, op_pid(op), op->begun_ns);
 }
 
+bool torn_needs_past_attributes(const struct op *op)
+{
+    const struct ino *i = op->ino;
+
+    if (!i->stays_torn || i->file || op->fh)
+        return false;
+    return i->attributes_rev < i->mod_rev && grpc_channel_is_connected(op->fs->channel);
+}
+
 bool torn_request_progress(struct fs *fs)
 {
     if (!fs_watch_is_up(fs) || fs->cache->torn_rev <= fs->cache->progress_rev)

@@ -20,6 +20,8 @@ void torn_note_event(struct fs *fs, const struct ino *i, int64_t rev);
 void torn_note_removal(const struct fs *fs, struct ino *i);
 /* Returns whether a getattr has to fail with ESTALE, so that the kernel looks up the file that has the name of op->ino now. */
 bool torn_rejects_stat(const struct op *op);
+/* Returns whether a getattr that cannot be rejected has to read the attributes at the revision of the inode's content. */
+bool torn_needs_past_attributes(const struct op *op);
 /* Requests a progress notification if an event has torn an inode since the last one, and returns whether that is so. */
 bool torn_request_progress(struct fs *fs);
 /* Repeats a read of op->ino that an event has overtaken, or fails op at its deadline. */

@@ -85,6 +85,14 @@ static uint64_t written_size(const struct file *f, const struct blob *base)
     return size;
 }
 
+/* A stat(2) can reach a removed inode through an outdated name. It must not get an old reader's size with a later mode. */
+static bool predates_modes(const struct op *op, const struct fh *reader)
+{
+    bool is_callers = reader->pid == op_pid(op) && (reader->pid || !reader->begun);
+
+    return !is_callers && reader->rev < op->ino->mod_rev && reader->opened_ns <= op->ino->modes_changed_ns;
+}
+
 /* Of a file without a name: what the caller's handle reads, or what its handles have made of it. */
 static uint64_t size_without_name(const struct op *op)
 {
@@ -94,7 +102,7 @@ static uint64_t size_without_name(const struct op *op)
     TAILQ_FOREACH (fh, &i->readers, link)
         if (!found || fh->pid == op_pid(op))
             found = fh;
-    if (found)
+    if (found && !predates_modes(op, found))
         return blob_slice(found->value).len;
     TAILQ_FOREACH (fh, &i->writers, ino_link)
         if (fh->ino == i && fh->file != i->file) /* it has gone on to another file (late_open.h) */
@@ -313,11 +321,30 @@ static void find_again(struct op *op)
         on_found(op, op->ino);
 }
 
+static void on_past_attributes(struct op *op, enum status st, struct slice response)
+{
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
+
+    if (r)
+        attr_take(op->fs, op->ino, txn_kv(r, 0), op->ino->mod_rev);
+    op->ino->stays_torn = false; /* an fstat(2) must not fail, not even after a compaction */
+    on_found(op, op->ino);
+}
+
+static void read_past_attributes(struct op *op)
+{
+    buf_clear(&op->request);
+    attr_request(&op->request, INO_FILE, ino_key(op->ino), op->ino->mod_rev, true);
+    op_call(op, PATH_TXN, true, on_past_attributes);
+}
+
 static void on_found(struct op *op, struct ino *i)
 {
     (void)i;
     if (torn_rejects_stat(op))
         op_fail(op, ESTALE);
+    else if (torn_needs_past_attributes(op))
+        read_past_attributes(op);
     else if (page_cache_delays_stat(op))
         op_pause_until(op, loop_now_ns(op->fs->loop) + NS_PER_MS, find_again);
     else

@@ -253,3 +253,27 @@ def test_a_linearizable_read_leaves_no_link_where_a_file_is(proxy, mount_on, oth
         assert read(mount.linearizable("f")) == b"content"
     mount.wait_idle()
     assert not os.path.islink(mount.at("f")) and read(mount.at("f")) == b"content"
+
+
+def test_a_removed_file_has_no_old_size_with_a_new_mode(alone, mount_on, other):
+    """The link in /proc stands for a name that the kernel has yet to drop."""
+    write(other.at("f"), b"1")
+    mount = mount_on(alone, "inotify")
+    with open(mount.at("f"), "rb") as file:
+        file.read()
+        sh("printf secret >f; chmod 600 f", cwd=other.path)
+        mount.wait_idle()
+        sh("stat f", cwd=mount.path)
+        os.unlink(other.at("f"))
+        mount.wait_idle()
+        assert sh(f"stat -L -c '%s %a' /proc/{os.getpid()}/fd/{file.fileno()}").stdout in ("1 644\n", "6 600\n")
+
+
+def test_a_removed_file_has_no_new_size_with_an_old_mode(alone, mount_on, other):
+    write(other.at("f"), b"1")
+    mount = mount_on(alone)
+    mount.wait_idle()
+    with open(mount.linearizable("f"), "rb") as file:
+        sh("chmod 600 f; printf 2 >>f; rm f", cwd=other.path)
+        mount.wait_idle()
+        assert size_and_mode(file.fileno()) == (2, 0o600)
