@@ -29,6 +29,15 @@ void torn_await_attributes(struct ino *i, int64_t rev)
         i->attributes_due_rev = rev;
 }
 
+void torn_await_content(struct fs *fs, struct slice key, int64_t rev)
+{
+    for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
+        struct ino *i = ino_find(&fs->table, view, INO_FILE, key);
+        if (i && rev > i->content_due_rev)
+            i->content_due_rev = rev;
+    }
+}
+
 void torn_note_event(struct fs *fs, const struct ino *i, int64_t rev)
 {
     if (i->attributes_known && torn_is(fs, i) && rev > fs->cache->torn_rev)

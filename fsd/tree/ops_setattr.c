@@ -14,6 +14,7 @@
 #include "common/clock.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
+#include "fsd/cache/torn.h"
 #include "fsd/client/conflict.h"
 #include "fsd/client/process.h"
 #include "fsd/inode/estale.h"
@@ -24,6 +25,7 @@
 #define ATTEMPTS_MAX 100u /* each failed attempt means that another client's change succeeded */
 #define GROUPS_MAX 256
 #define JUST_CREATED_NS (100 * NS_PER_MS)
+#define MODES (ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID)
 #define TIMES (ATTRIBUTE_MTIME | ATTRIBUTE_ATIME)
 
 struct setattr_state { /* op->own */
@@ -187,6 +189,8 @@ static void write_attributes(struct op *op)
     if (buf_len(&s->witness))
         txn_if_there(&op->request, buf_slice(&s->witness));
     txn_if_mod(&op->request, after.key, s->old.rev);
+    if (!dir && s->change.set & MODES)
+        txn_range(&op->request, TXN_THEN, &(struct range_args){.key = key, .keys_only = true});
     if (dir && !s->file.create_rev)
         txn_put(&op->request, TXN_THEN, key, slice_of(NULL, 0), 0); /* attributes belong to the marker */
     txn_put(&op->request, TXN_THEN, after.key, buf_slice(&s->message), 0);
@@ -238,6 +242,8 @@ static void on_written(struct op *op, enum status st, struct slice response)
         return;
     }
     note_written(op, r->n_responses ? txn_kv(r, r->n_responses - 1) : NULL);
+    if (op->ino->kind == INO_FILE && c->set & MODES && txn_kv(r, 0))
+        torn_await_content(op->fs, ino_key(op->ino), txn_kv(r, 0)->mod_revision);
     finish(op, 0);
 }
 
@@ -436,7 +442,7 @@ static void set_on_file(struct op *op)
     bool is_removed_here = file_is_removed(i->file);
     struct fh *fh;
 
-    if (f && s->change.set & (ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID))
+    if (f && s->change.set & MODES)
         TAILQ_FOREACH (fh, &f->handles, link)
             fh->blind = false; /* what it writes from now on is meant for a file with this mode and owner (late_open.h) */
     if (!has_name && !(is_removed_here && ino_is_open(i))) {

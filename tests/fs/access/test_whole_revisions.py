@@ -95,6 +95,18 @@ def test_a_linearizable_read_shows_no_secret_in_the_plain_tree(store, mount_on, 
         check_whole(mount)
 
 
+def test_a_local_chmod_shows_no_earlier_secret(store, mount_on, publish, keys):
+    publish(*SECRET)
+    with HalfWatch(store.leader().client_port) as proxy:
+        mount = mount_on(None, "allow_other", source=proxy.url)
+        mount.wait_idle()
+        assert read(mount.at("app/f")) == SECRET[0]
+        proxy.passes = "nothing"
+        keys.put(b"app/f", PUBLIC[0])
+        os.chmod(mount.at("app/f"), PUBLIC[1])
+        check_whole(mount)
+
+
 def test_a_whole_revision_is_read_without_the_store(store, mount_on, publish):
     publish(*PUBLIC)
     with Gateway(store.leader().client_port) as proxy:
