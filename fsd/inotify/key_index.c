@@ -19,6 +19,8 @@ enum difference { SAME, WRITTEN, CREATED, RECREATED };
 struct entry {
     UT_hash_handle hh;
     struct key_version version; /* of a directory: only create_rev, which is 0 if a scan found it */
+    int64_t private_rev;        /* of an attribute key: since then only the owner may read; 0: others may, or it is unknown */
+    uint32_t uid;               /* that owner */
     uint32_t keys_below;        /* of a directory, at any depth and including its marker */
     enum difference difference;
     bool is_current; /* an event or the scan has confirmed it since the scan began */
@@ -316,6 +318,31 @@ void key_index_set_attributes(struct key_index *x, struct slice owner, const str
     e->is_deleted = !v;
 }
 
+int64_t key_index_set_readers(struct key_index *x, struct slice file, int64_t rev, bool is_private, uint32_t uid)
+{
+    struct entry *e = find(x->attributes, file);
+    int64_t private_rev;
+    bool has_new_reader;
+
+    if (!e || rev < e->version.mod_rev)
+        return 0;
+    private_rev = e->private_rev;
+    has_new_reader = !is_private || uid != e->uid;
+    e->uid = uid;
+    if (!is_private)
+        e->private_rev = 0;
+    else if (!private_rev)
+        e->private_rev = rev;
+    return has_new_reader ? private_rev : 0;
+}
+
+int64_t key_index_written_rev(const struct key_index *x, struct slice file)
+{
+    const struct entry *e = find_owner(x, file);
+
+    return e ? e->version.mod_rev : 0;
+}
+
 /* ---- scans ---- */
 
 static void mark_unconfirmed(struct entry **table)
@@ -387,9 +414,14 @@ static void report_attributes(struct key_index *x, report_fn report, void *arg)
         struct file_action a = {.kind = ACTION_SETATTR, .is_dir = slice_ends_with_slash(key_of(e)), .key = key_of(e)};
         const struct entry *owner = find_owner(x, a.key);
         bool has_stayed = owner ? owner->difference <= WRITTEN : slice_equal(a.key, x->root);
+        bool has_changed = !e->is_current || e->difference != SAME;
         a.rev = e->is_current ? e->version.mod_rev : 0;
-        if (has_stayed && (!e->is_current || e->difference != SAME))
+        if (owner && owner->difference == SAME) /* a scan reads no modes, so any change may have added a reader */
+            a.private_rev = e->private_rev;
+        if (has_stayed && has_changed)
             report(arg, &a);
+        if (has_changed)
+            e->private_rev = 0;
         e->difference = SAME;
         if (!e->is_current || e->is_deleted)
             erase(&x->attributes, e);

@@ -35,6 +35,13 @@ bool key_index_put(struct key_index *x, struct slice key, const struct key_versi
 void key_index_delete(struct key_index *x, struct slice key);
 /* Applies an event of the attribute key of `owner`, a file's key or a directory's prefix. v is NULL for a deletion. */
 void key_index_set_attributes(struct key_index *x, struct slice owner, const struct key_version *v);
+/*
+ * Records who may read a file by revision rev of its attribute key, which the index must have. is_private: only the user uid may. Call it
+ * before a deletion of that key is applied. If a private file has gained a reader, returns the revision since which it was private; else 0.
+ */
+int64_t key_index_set_readers(struct key_index *x, struct slice file, int64_t rev, bool is_private, uint32_t uid);
+/* Returns the revision of the file's last write, or 0 if the index does not have the file. */
+int64_t key_index_written_rev(const struct key_index *x, struct slice file);
 /* Returns false if the file or directory is known to be gone, or to have been created at or after `rev`. */
 bool key_index_is_older(const struct key_index *x, struct slice owner, int64_t rev);
 

@@ -120,10 +120,26 @@ static void run_queue(void *arg)
     all->is_full = all->is_full && all->count;
 }
 
+/* cp -a writes a file with mode 600, and then sets its mode. A service that ignores IN_ATTRIB has failed to read it, and needs an event. */
+static bool reveals_write(const struct replay_queue *all, const struct replay *r)
+{
+    return r->private_rev && rescan_was_written_in(all->rescan, buf_slice(&r->key), r->private_rev, r->rev);
+}
+
 static void on_done(void *arg)
 {
     struct replay_queue *all = arg;
+    struct replay *r = all->current;
+    const struct ino *written = r->job.kind == ACTION_WRITE ? find_known(all->fs, r->view, INO_FILE, buf_slice(&r->key)) : NULL;
 
+    if (written)
+        rescan_on_reported_write(all->rescan, written);
+    if (reveals_write(all, r) && !fuse_session_exited(all->fs->session)) {
+        r->private_rev = 0;
+        r->job.kind = ACTION_WRITE;
+        replay_thread_submit(all->thread, &r->job);
+        return;
+    }
     replay_free(all->fs, all->current);
     all->current = NULL;
     run_queue(all);
@@ -231,6 +247,7 @@ static struct replay *replay_new(struct replay_queue *all, const struct view *vi
     buf_append_slice(&r->key, a->key);
     r->view = view;
     r->rev = all->change_rev;
+    r->private_rev = a->private_rev;
     r->last_write = all->fs->ops->writes;
     if (a->kind == ACTION_REMOVE || a->kind == ACTION_RENAME)
         r->removed = hold_removed(all, view, a, a->key);
@@ -457,7 +474,7 @@ static void replay_on_attribute_events(struct fs *fs, Mvccpb__Event **events, si
     (void)cut_rev;
     for (size_t i = 0; all && i < count; i++) {
         struct file_action a = {.kind = ACTION_SETATTR};
-        if (!rescan_on_attribute_event(all->rescan, events[i], &owner))
+        if (!rescan_on_attribute_event(all->rescan, events[i], &owner, &a.private_rev))
             continue;
         a.key = buf_slice(&owner);
         a.is_dir = slice_ends_with_slash(a.key);

@@ -22,6 +22,7 @@ struct replay {
     struct ino *removed, *replaced; /* the old inodes of source and target, whose watchers need the event; held, or NULL */
     bool is_looked_up;              /* the kernel has got the source from the thread's own lookup */
     int64_t rev;
+    int64_t private_rev;   /* as in struct file_action */
     uint64_t last_write;   /* this mount's last write when the event arrived */
     uint64_t invalidation; /* the invalidation to wait for */
     bool has_invalidation;

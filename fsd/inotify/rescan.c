@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "fsd/cache/attr_state.h"
 #include "fsd/client/store.h"
 #include "fsd/client/watch.h"
 #include "fsd/inotify/key_index.h"
@@ -174,15 +175,44 @@ bool rescan_on_event(struct rescan *s, const Mvccpb__Event *e)
     return is_new;
 }
 
-bool rescan_on_attribute_event(struct rescan *s, const Mvccpb__Event *e, struct buf *ret_owner)
+static int64_t set_readers(struct rescan *s, struct slice owner, const struct attributes *a, int64_t rev)
 {
+    bool is_private = a->set & ATTRIBUTE_MODE && !(a->mode & (S_IRGRP | S_IROTH));
+
+    return slice_ends_with_slash(owner) ? 0 : key_index_set_readers(s->index, owner, rev, is_private, attr_uid(s->fs, a));
+}
+
+bool rescan_on_attribute_event(struct rescan *s, const Mvccpb__Event *e, struct buf *ret_owner, int64_t *ret_private_rev)
+{
+    bool is_deleted = e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
+    struct attributes attributes = {0};
     struct key_version version = version_of(e->kv);
 
     if (!find_owner(s, slice_of(e->kv->key.data, e->kv->key.len), ret_owner))
         return false;
-    key_index_set_attributes(s->index, buf_slice(ret_owner), e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE ? NULL : &version);
+    if (!is_deleted) {
+        attributes_read(&attributes, e->kv, 0, &s->fs->arena);
+        key_index_set_attributes(s->index, buf_slice(ret_owner), &version);
+    }
+    *ret_private_rev = set_readers(s, buf_slice(ret_owner), &attributes, version.mod_rev);
+    if (is_deleted)
+        key_index_set_attributes(s->index, buf_slice(ret_owner), NULL);
     log_overflow(s);
     return true;
+}
+
+void rescan_on_reported_write(struct rescan *s, const struct ino *file)
+{
+    /* Attributes that are newer than the write have an event of their own, which must still find the old mode. */
+    if (attr_belong(file) && file->attributes.rev <= file->mod_rev)
+        (void)set_readers(s, ino_key(file), &file->attributes, file->attributes.rev);
+}
+
+bool rescan_was_written_in(const struct rescan *s, struct slice file, int64_t from_rev, int64_t to_rev)
+{
+    int64_t rev = key_index_written_rev(s->index, file);
+
+    return from_rev <= rev && rev < to_rev;
 }
 
 bool rescan_is_older(const struct rescan *s, struct slice owner, int64_t rev)

@@ -9,7 +9,7 @@
 #include "fsd/fs.h"
 #include "fsd/inotify/actions.h"
 
-/* Keys, attribute keys and directories in the index, about 130 bytes each plus the key. Missed changes of further keys are not reported. */
+/* Keys, attribute keys and directories in the index, about 140 bytes each plus the key. Missed changes of further keys are not reported. */
 #define RESCAN_KEYS_MAX (1u << 20)
 
 struct rescan;
@@ -20,8 +20,15 @@ void rescan_free(struct rescan *s);
 
 /* Applies a watch event. Returns true if it is a put of a file that inotify has not reported yet. */
 bool rescan_on_event(struct rescan *s, const Mvccpb__Event *e);
-/* Applies an event of the watch on attribute keys, and returns the file or directory that it concerns. Returns false for a stamp. */
-bool rescan_on_attribute_event(struct rescan *s, const Mvccpb__Event *e, struct buf *ret_owner);
+/*
+ * Applies an event of the watch on attribute keys, and returns the file or directory that it concerns, and the private_rev of its
+ * struct file_action. Returns false for a stamp.
+ */
+bool rescan_on_attribute_event(struct rescan *s, const Mvccpb__Event *e, struct buf *ret_owner, int64_t *ret_private_rev);
+/* Records the mode of a file whose write has been reported. The scan reads no modes, so only its inode may know it. */
+void rescan_on_reported_write(struct rescan *s, const struct ino *file);
+/* Returns whether the file's last write has a revision in [from_rev, to_rev). */
+bool rescan_was_written_in(const struct rescan *s, struct slice file, int64_t from_rev, int64_t to_rev);
 /* Returns false if the file or directory is known to be gone, or to have been created at or after `rev`. */
 bool rescan_is_older(const struct rescan *s, struct slice owner, int64_t rev);
 /* The watch cannot continue after last_rev. is_restored: the store was restored or replaced. */

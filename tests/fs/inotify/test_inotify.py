@@ -445,3 +445,27 @@ def test_a_read_only_mount_refuses_what_the_kernel_would(store, mount_on, there,
             assert caught.value.errno == errno.EROFS, (directory, name)
         assert read(here.at(directory, "f")) == b"1\n"
     os.rmdir(there.at(".leases/held"))
+
+
+def test_a_private_write_is_reported_again_when_others_can_read_it(store, mount_on, there, tmp_path):
+    """dnsmasq reads a file at IN_CLOSE_WRITE, without privileges, and ignores IN_ATTRIB."""
+    sh("mkdir d; umask 077; echo 1 > d/early", cwd=there.path)
+    write(tmp_path / "source", b"1")
+    here = mount_on(store.leader(), "inotify")
+    here.wait_idle(ignore=["delayed-invalidations"])
+    steps = [
+        ("umask 077; echo 1 > f", ["create", *WRITTEN]),
+        ("chmod 700 f", []),
+        ("chmod 640 f", WRITTEN),
+        ("chmod 644 f", []),
+        ("chmod 600 f; chmod 644 f", []),
+        ("echo 2 > early", WRITTEN),
+        ("chmod 644 early", WRITTEN),
+    ]
+    if os.geteuid() == 0:
+        steps += [("chmod 600 f; echo 2 > f", WRITTEN), ("chown 1 f", WRITTEN)]
+    with watching(here.at("d")) as watcher:
+        for command, expected in steps:
+            assert [kind for kind, _ in events_of(command, watcher, there, here)] == expected, command
+    with watching(here.at("d"), names=WITH_ATTRIB) as watcher:
+        assert events_of(f"cp -a {tmp_path}/source copy", watcher, there, here)[-1] == ("close", "copy")
