@@ -15,6 +15,9 @@
 #include "fsd/client/process.h"
 #include "fsd/offline/offline_cache.h"
 
+#define SQLITE_INDEX_SUFFIX "-shm"
+#define SQLITE_INDEX_LOCK_BYTE 128u
+
 static enum range_kind kind_of(const struct flock *f)
 {
     if (f->l_type == F_WRLCK)
@@ -71,6 +74,26 @@ static void on_interrupt(void *arg)
         lock_release(l, EINTR);
 }
 
+/* Returns whether this is the lock that SQLite takes on the index of its WAL before it maps that file. */
+static bool is_sqlite_index_lock(const struct fh *fh, const struct range *r)
+{
+    struct slice key = ino_key(fh->ino), suffix = slice_of_text(SQLITE_INDEX_SUFFIX);
+
+    if (r->from != SQLITE_INDEX_LOCK_BYTE || r->to != r->from)
+        return false;
+    return key.len > suffix.len && slice_equal(slice_behind(key, key.len - suffix.len), suffix);
+}
+
+/* The kernel refuses a writer's shared mapping without a request to raftfs, so the failure is recorded ahead of it. */
+static void explain_sqlite_failure(fuse_req_t req, const struct fh *fh)
+{
+    struct failed_call call = {.uid = fuse_req_ctx(req)->uid, .operation = "mmap", .ino = fh->ino, .error = ENODEV};
+
+    call.reason.cause = "SQLite's WAL mode needs a shared mapping of a file that is open for writing, which raftfs does not support";
+    call.reason.remedy = "leave WAL mode with: sqlite3 DATABASE 'pragma locking_mode=exclusive; pragma journal_mode=delete'";
+    failures_record(fs_of(req), &call);
+}
+
 void fs_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock, int sleep)
 {
     struct fs *fs = fs_of(req);
@@ -85,6 +108,8 @@ void fs_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
         if (!unlock(fs, req, fi, &r, false))
             fuse_reply_err(req, 0);
     } else {
+        if (fh->file && is_sqlite_index_lock(fh, &r))
+            explain_sqlite_failure(req, fh);
         l = lock_new(fs->locks, fh, fi->lock_owner, true, sleep, &r);
         lock_set_holder(l, req, process_of_thread((int32_t)fuse_req_ctx(req)->pid));
         blocked_call_add_with_cancel(fs, &l->callers, req, on_interrupt, l);

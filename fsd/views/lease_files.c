@@ -554,7 +554,7 @@ static void on_changed(struct op *op, enum status st, struct slice response)
     } else if (st != ST_LEASE_EXISTS) {
         op_fail(op, lease_error(st));
     } else if (lease_name_is_id(name)) {
-        op_fail(op, EPERM); /* a replacement would have another ID */
+        lease_refuse(op, "this store changes a TTL only by replacing the lease, which would change its ID", "use a lease that has a name");
     } else {
         w->step.wants_keys = true;
         lease_find(op, name, replace_lease);

@@ -100,6 +100,13 @@ void *lease_op_begin(struct op *op, size_t size)
     return op_own(op, size);
 }
 
+void lease_refuse(struct op *op, const char *cause, const char *remedy)
+{
+    op->reason.cause = cause;
+    op->reason.remedy = remedy;
+    op_fail(op, EPERM);
+}
+
 void lease_op_add_key(struct lease_op *s, struct slice key)
 {
     put_bytes(put_le32(buf_reserve(&s->keys, 4 + key.len), (uint32_t)key.len), key.data, key.len);
@@ -460,7 +467,8 @@ static void lease_mkdir(struct op *op, const char *name, mode_t mode)
 
     (void)mode;
     if (lease_path_of(op->parent).place != LEASES_TOP) {
-        op_fail(op, EPERM); /* directories below keys/ only mirror the tree */
+        lease_refuse(op, "a directory cannot be attached to a lease; keys/ only mirrors the directories of the tree",
+ "create the directory outside .leases first, and then the file below keys/");
         return;
     }
     if (!copy_lease_name(op, s, name))
@@ -527,12 +535,18 @@ static void revoke_found(struct op *op)
     lease_check_fence(op, send_revoke);
 }
 
+static void refuse_removal(struct op *op)
+{
+    lease_refuse(op, "the control files and directories of a lease cannot be removed one by one",
+ "end the lease with rmdir .leases/NAME instead of rm -r; that also deletes its files");
+}
+
 static void lease_rmdir(struct op *op, const char *name)
 {
     struct lease_op *s = lease_op_begin(op, sizeof *s);
 
     if (lease_path_of(op->parent).place != LEASES_TOP)
-        op_fail(op, EPERM);
+        refuse_removal(op);
     else if (copy_lease_name(op, s, name))
         lease_find_owned(op, slice_of_text(s->name), fuse_req_ctx(op->req)->uid, revoke_found);
 }
@@ -603,7 +617,10 @@ static void unlink_found(struct op *op)
 static void lease_unlink(struct op *op, const char *name)
 {
     lease_op_begin(op, sizeof(struct lease_op));
-    begin_key_change(op, name, unlink_found);
+    if (lease_path_of(op->parent).place == LEASES_KEYS)
+        begin_key_change(op, name, unlink_found);
+    else
+        refuse_removal(op);
 }
 
 static void lease_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)

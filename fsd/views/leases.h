@@ -52,6 +52,8 @@ static inline struct lease_op *lease_op_of(const struct op *op)
 }
 /* Looks up a lease and its remaining time, and calls then(op). Fails op with ENOENT if there is none. */
 void lease_find(struct op *op, struct slice name, void (*then)(struct op *op));
+/* Fails op with EPERM, and with these static texts in .status/last_error. */
+void lease_refuse(struct op *op, const char *cause, const char *remedy);
 /* Appends a key to s->keys. */
 void lease_op_add_key(struct lease_op *s, struct slice key);
 /* Fetches the keys of the lease that was found, and calls then(op). */

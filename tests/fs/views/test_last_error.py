@@ -9,7 +9,7 @@ import subprocess
 import pytest
 import raftctl
 from access.local_users import run_as_user
-from conftest import WAIT_SECONDS, read, refusal, write
+from conftest import WAIT_SECONDS, read, refusal, sh, write
 
 
 def test_it_is_empty_until_a_call_fails(mount):
@@ -71,3 +71,27 @@ def test_a_new_file_has_no_old_content(mount, mode):
     with pytest.raises(OSError, match="File too large"), open(mount.at("f"), mode, buffering=0) as file:
         file.writelines(4 * [bytes(500_000)])
     assert "old content" not in mount.last_error()["remedy"]
+
+
+def test_it_explains_what_a_lease_refuses(mount):
+    os.mkdir(mount.at(".leases/refusing"))
+    for command, remedy in (
+        ("mkdir -p refusing/keys/a/b", "create the directory outside .leases"),
+        ("rm -r refusing", "rmdir .leases/NAME"),
+        ("echo 1 > refusing/f", ".leases/NAME/keys/PATH"),
+        ("rmdir refusing/keys", "rmdir .leases/NAME"),
+        ("ln -s a refusing/keys/link", "other changes outside .leases"),
+    ):
+        assert sh(command, cwd=mount.at(".leases"), check=False).returncode, command
+        assert remedy in mount.last_error()["remedy"], command
+    os.rmdir(mount.at(".leases/refusing"))
+
+
+def test_it_explains_sqlite_in_wal_mode(mount):
+    sh("sqlite3 db 'create table t(a); insert into t values (1)'", cwd=mount.path)
+    assert mount.last_error() == {}
+    assert "disk I/O error" in sh("sqlite3 db 'pragma journal_mode=wal; select * from t'", cwd=mount.path, check=False).stderr
+    error = mount.last_error()
+    assert error["path"] == "db-shm" and "WAL mode" in error["cause"]
+    sh(error["remedy"].split(": ")[1].replace("DATABASE", "db"), cwd=mount.path)
+    assert sh("sqlite3 db 'select * from t'", cwd=mount.path).stdout == "1\n"
