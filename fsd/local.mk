@@ -40,6 +40,7 @@ libfsd_a_SOURCES = \
 	fsd/inode/notify.c fsd/inode/notify.h \
 	fsd/inode/tell.c fsd/inode/tell.h \
 	fsd/client/blocked_calls.c fsd/client/blocked_calls.h \
+	fsd/client/catch_up.c fsd/client/catch_up.h \
 	fsd/client/conflict.c fsd/client/conflict.h \
 	fsd/client/credentials.c fsd/client/credentials.h \
 	fsd/client/dir_guard.c fsd/client/dir_guard.h \

@@ -20,6 +20,7 @@
 #include "fsd/cache/readahead.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/blocked_calls.h"
+#include "fsd/client/catch_up.h"
 #include "fsd/client/fence.h"
 #include "fsd/client/history.h"
 #include "fsd/client/watch.h"
@@ -91,6 +92,7 @@ static const struct subscriber *const subscribers[] = {
     &mode_history_subscriber,
     &offline_cache_subscriber,
     &staleness_subscriber,
+    &catch_up_subscriber,
     &locks_subscriber,
     &lease_holds_subscriber,
     &watch_reader_subscriber,

@@ -132,7 +132,7 @@ static void explain(const struct fs *fs, const struct failed_call *call, struct 
         explain_denial(fs, call, a);
     } else if (call->error == EPERM && call->ino && call->ino->view == VIEW_LEASES) {
         advice_set(a, "a lease has fixed control files, and takes only regular files below its keys/",
- "create the file as .leases/NAME/keys/PATH, and make other changes outside .leases");
+                   "create the file as .leases/NAME/keys/PATH, and make other changes outside .leases");
     } else if (call->error == status_errno(r->status)) {
         advice_for_status(a, r->status);
     } else {

@@ -236,13 +236,6 @@ void op_fail_status(struct op *op, enum status st)
     op_fail(op, status_errno(st));
 }
 
-void op_fail_denied(struct op *op, bool is_write)
-{
-    op->reason.is_write = is_write;
-    op_log_failure(op, ST_PERMISSION_DENIED, slice_of(NULL, 0));
-    op_fail(op, EACCES);
-}
-
 void op_abort_all(struct fs *fs)
 {
     struct op *op, *next;
@@ -745,6 +738,7 @@ static void op_on_told(void *arg)
         stop_waiting_for_kernel(op);
     if (op)
         notifier_await(fs->teller.notifier, op->wait.notice, fs->ops->told);
+    NOTIFY_SUBSCRIBERS(fs, on_caught_up, fs);
 }
 
 static void succeed(struct op *op)

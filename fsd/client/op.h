@@ -55,7 +55,8 @@ struct op_call {
 /* A wait for a turn on a key, for a revision, for an invalidation or for a timer. */
 struct op_wait {
     op_go_fn go;          /* called when the wait ends */
-    op_go_fn after_watch; /* fsd/tree/won_name.c */
+    op_go_fn after_watch; /* catch_up.c, fsd/tree/won_name.c */
+    int64_t watch_rev;    /* catch_up.c */
     op_go_fn with_file;   /* op_take_file_turn */
     struct name_lock *awaited, *locked[2];
     TAILQ_ENTRY(op) turn;

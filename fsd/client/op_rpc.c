@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The common forms of an op's requests and responses. */
+#include <errno.h>
+
 #include "fsd/client/dir_guard.h"
 #include "common/cleanup.h"
 #include "fsd/client/fence.h"
@@ -81,6 +83,13 @@ void op_add_conditions(struct op *op)
     wire_bytes(&op->request, MOVE_TXN_FIELD, buf_slice(&txn)); /* protobuf merges repeated occurrences of a message field */
     if (op->call.guard.count && !op->call.repeatable)
         op->call.then = on_guarded_write;
+}
+
+void op_fail_denied(struct op *op, bool is_write)
+{
+    op->reason.is_write = is_write;
+    op_log_failure(op, ST_PERMISSION_DENIED, slice_of(NULL, 0));
+    op_fail(op, EACCES);
 }
 
 void op_try_again(struct op *op, op_go_fn go)

@@ -47,6 +47,7 @@ struct fs_watch {
     bool is_new;                 /* the stream resumes no earlier one */
     unsigned count, created;     /* watches of the stream, and those that the store has confirmed */
     int64_t progress_rev;        /* of the last progress notification, which may overtake events */
+    int64_t awaited_rev;         /* the highest that watch_has_heard() has missed; 0: the watch has reached it */
     struct watch_progress settling;
     bool needs_progress; /* see watch_require_progress() */
     bool was_cut;        /* an established stream has ended, and no new one was tried yet */
@@ -117,6 +118,7 @@ static void on_restore(struct fs *fs)
     struct watch_gap gap = {.last_rev = fs_watch_rev(fs), .is_restored = true};
 
     set_positions(fs, 0);
+    fs->watch->awaited_rev = 0;
     buf_clear(&fs->watch->held);
     NOTIFY_SUBSCRIBERS(fs, on_gap, fs, &gap);
     watch_again(fs);
@@ -230,9 +232,20 @@ bool watch_has_heard(struct fs *fs, int64_t rev)
 {
     bool has = watch_is_at(fs, rev);
 
-    if (!has)
+    if (!has) {
+        advance(&fs->watch->awaited_rev, rev);
         watch_ask_progress(fs);
+    }
     return has;
+}
+
+static void wake_waiters(struct fs *fs)
+{
+    if (!fs->watch->awaited_rev)
+        return;
+    if (watch_is_at(fs, fs->watch->awaited_rev))
+        fs->watch->awaited_rev = 0;
+    NOTIFY_SUBSCRIBERS(fs, on_caught_up, fs);
 }
 
 static void take(struct fs *fs, Etcdserverpb__WatchResponse *r)
@@ -247,6 +260,7 @@ static void take(struct fs *fs, Etcdserverpb__WatchResponse *r)
     on_events(fs, r);
     if (fs->watch->is_up)
         NOTIFY_SUBSCRIBERS(fs, on_heartbeat, fs);
+    wake_waiters(fs);
 }
 
 static void note_forbidden(struct fs *fs)

@@ -340,7 +340,8 @@ bool notifier_has_passed(const struct notifier *n, uint64_t number)
 void notifier_await(struct notifier *n, uint64_t number, struct loop_wake *wake)
 {
     pthread_mutex_lock(&n->lock);
-    n->awaited = number;
+    if (!n->wake || number < n->awaited)
+        n->awaited = number;
     n->wake = wake;
     tell_who_waits(n);
     pthread_mutex_unlock(&n->lock);

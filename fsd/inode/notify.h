@@ -44,7 +44,7 @@ bool notifier_bypass(struct notifier *n);
 bool notifier_is_done(const struct notifier *n, uint64_t number);
 /* Returns whether this notice and all earlier ones have been delivered or bypassed. */
 bool notifier_has_passed(const struct notifier *n, uint64_t number);
-/* Wake the loop when it has been, be that now. One number is awaited at a time: the last that was asked for. */
+/* Wakes the loop when the notice is done, even if it already is. One number is awaited at a time: the lowest since the last wake-up. */
 void notifier_await(struct notifier *n, uint64_t number, struct loop_wake *wake);
 /*
  * Invalidates the attributes of all inodes with undelivered notices, on this thread. That waits for no lock in the kernel.

@@ -25,7 +25,7 @@ struct file_action {
     bool is_dir;      /* keys end with '/' */
     bool has_content; /* for a created file */
     struct slice key, to;
-    int64_t rev; /* for a creation, write or attribute change that a scan found (key_index.h); otherwise 0 */
+    int64_t rev;         /* for a creation, write or attribute change that a scan found (key_index.h); otherwise 0 */
     int64_t private_rev; /* for an attribute change that adds a reader: since then only the owner could read; otherwise 0 */
 };
 

@@ -10,12 +10,13 @@
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/catch_up.h"
 #include "fsd/client/history.h"
 #include "fsd/client/local_holder.h"
 #include "fsd/client/watch.h"
 #include "fskeys/call.h"
 
-#define POLL_NS (2 * NS_PER_MS)    /* while waiting for the watch and for kernel invalidations */
+#define POLL_NS (2 * NS_PER_MS)    /* repeats a progress request that the store has ignored */
 #define RETRY_NS (500 * NS_PER_MS) /* after a failed request or watch */
 
 struct op *lock_op_new(struct lock *l, const char *what, void (*on_end)(struct op *op))
@@ -189,7 +190,7 @@ static void finish_grant(void *arg)
         lock_schedule(l, finish_grant, RETRY_NS);
         return;
     }
-    if (!history_is_verified(fs) || !watch_has_heard(fs, l->granted_rev) || !notifier_is_done(fs->teller.notifier, fs->teller.last)) {
+    if (!history_is_verified(fs) || !watch_has_heard(fs, l->granted_rev) || !catch_up_has_invalidated(fs, fs->teller.last)) {
         lock_schedule(l, finish_grant, POLL_NS);
         return;
     }
@@ -197,7 +198,7 @@ static void finish_grant(void *arg)
         read_file(l);
         return;
     }
-    if (!notifier_is_done(fs->teller.notifier, fs->teller.last)) { /* catching up may have queued invalidations */
+    if (!catch_up_has_invalidated(fs, fs->teller.last)) { /* catching up may have queued invalidations */
         lock_schedule(l, finish_grant, POLL_NS);
         return;
     }
@@ -211,6 +212,17 @@ static void finish_grant(void *arg)
     fence_activate(fs, &l->fence);
     if (l->is_fcntl)
         trim_own_locks(l);
+}
+
+void lock_wake_granted(struct fs *fs)
+{
+    struct lock *l;
+
+    TAILQ_FOREACH (l, &fs->locks->list, link) {
+        bool is_paused = l->state == LOCK_GRANTED && l->timer.heap_slot;
+        if (is_paused && watch_is_at(fs, l->granted_rev))
+            lock_schedule(l, finish_grant, 0);
+    }
 }
 
 static void grant(struct lock *l, int64_t rev)

@@ -111,6 +111,8 @@ void lock_schedule(struct lock *l, void (*step)(void *lock), int64_t after_ns);
 void lock_read_queue(void *lock);
 /* Sends a linearizable read of the lock's queue. done gets the lock as its argument. */
 struct grpc_request *lock_request_queue(struct lock *l, grpc_done_fn done);
+/* Continues the granted locks that have waited for the mount to catch up. */
+void lock_wake_granted(struct fs *fs);
 void lock_cancel_wait(struct lock *l);
 void lock_reply(struct lock *l, int error);
 

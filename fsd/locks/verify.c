@@ -156,6 +156,7 @@ static void on_restore(struct fs *fs)
 }
 
 const struct subscriber locks_subscriber = {
+    .on_caught_up = lock_wake_granted,
     .on_restore = on_restore,
     .on_history_known = on_history_known,
 };

@@ -11,6 +11,7 @@
 #include "common/cleanup.h"
 #include "common/codec.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/catch_up.h"
 #include "fsd/client/history.h"
 #include "fsd/tree/won_name.h"
 #include "fsd/client/fence.h"
@@ -468,7 +469,7 @@ static void lease_mkdir(struct op *op, const char *name, mode_t mode)
     (void)mode;
     if (lease_path_of(op->parent).place != LEASES_TOP) {
         lease_refuse(op, "a directory cannot be attached to a lease; keys/ only mirrors the directories of the tree",
- "create the directory outside .leases first, and then the file below keys/");
+                     "create the directory outside .leases first, and then the file below keys/");
         return;
     }
     if (!copy_lease_name(op, s, name))
@@ -486,7 +487,7 @@ static void lease_mkdir(struct op *op, const char *name, mode_t mode)
 /* Only the watch reports which files ended with the lease. If it is down or too slow, the plain tree lags as it does for any change. */
 static void reply_when_files_are_gone(struct op *op)
 {
-    if (!fs_watch_is_up(op->fs) || watch_has_heard(op->fs, op->rev) || !op_pause(op, reply_when_files_are_gone))
+    if (!fs_watch_is_up(op->fs) || watch_has_heard(op->fs, op->rev) || !catch_up_pause(op, op->rev, reply_when_files_are_gone))
         op_done(op, 0);
 }
 
@@ -538,7 +539,7 @@ static void revoke_found(struct op *op)
 static void refuse_removal(struct op *op)
 {
     lease_refuse(op, "the control files and directories of a lease cannot be removed one by one",
- "end the lease with rmdir .leases/NAME instead of rm -r; that also deletes its files");
+                 "end the lease with rmdir .leases/NAME instead of rm -r; that also deletes its files");
 }
 
 static void lease_rmdir(struct op *op, const char *name)

@@ -14,6 +14,7 @@
 #include "fsd/cache/state.h"
 #include "fsd/cache/torn.h"
 #include "fsd/client/blocked_calls.h"
+#include "fsd/client/catch_up.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/watch.h"
@@ -291,7 +292,7 @@ static void reply_age(struct op *op)
     struct status_query *t = op->own;
 
     if (t->cluster == ST_OK && !watch_has_heard(op->fs, t->rev)) {
-        if (op_pause(op, reply_age))
+        if (catch_up_pause(op, t->rev, reply_age))
             return;
         t->cluster = ST_TIMEOUT;
     }
@@ -303,7 +304,7 @@ static void reply_health(struct op *op)
 {
     const struct status_query *t = op->own;
 
-    if (!is_behind(t) || loop_now_ns(op->fs->loop) - t->begin_ns >= POLL_TIMEOUT_NS || !op_pause(op, reply_health))
+    if (!is_behind(t) || loop_now_ns(op->fs->loop) - t->begin_ns >= POLL_TIMEOUT_NS || !catch_up_pause(op, t->rev, reply_health))
         reply(op);
 }
 

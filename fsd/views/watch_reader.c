@@ -14,6 +14,7 @@
 #include "common/mem.h"
 #include "fsd/access/caller.h"
 #include "fsd/client/blocked_calls.h"
+#include "fsd/client/catch_up.h"
 #include "fsd/client/history.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/permitted.h"
@@ -224,7 +225,7 @@ static void release_lines(void *arg)
     struct watch_reader *f;
     bool has_more = true;
 
-    while (has_more && teller_allows_report(&fs->teller, all->invalidation)) {
+    while (has_more && (catch_up_has_invalidated(fs, all->invalidation) || teller_allows_report(&fs->teller, all->invalidation))) {
         has_more = false;
         TAILQ_FOREACH (f, &all->all, link) {
             has_more = watch_buffer_advance(&f->buffer) || has_more;
@@ -234,6 +235,12 @@ static void release_lines(void *arg)
     }
     if (has_more)
         loop_timer_set(fs->loop, &all->timer, loop_now_ns(fs->loop) + POLL_NS);
+}
+
+static void on_caught_up(struct fs *fs)
+{
+    if (fs->watch_readers->timer.heap_slot)
+        release_lines(fs);
 }
 
 /* An event, in terms of files. */
@@ -599,7 +606,7 @@ static void open_when_caught_up(struct op *op)
         reply_open(op, offline_rev);
     } else if (watch_has_heard(fs, op->floor_rev)) {
         reply_open(op, fs_watch_rev(fs));
-    } else if (op_pause(op, open_when_caught_up)) {
+    } else if (catch_up_pause(op, op->floor_rev, open_when_caught_up)) {
         return;
     } else if (offline_rev) {
         reply_open(op, offline_rev);
@@ -679,6 +686,7 @@ const struct subscriber watch_reader_subscriber = {
     .on_open = on_watch_open,
     .on_new_start = on_new_start,
     .on_events = on_events,
+    .on_caught_up = on_caught_up,
     .on_tick = on_tick,
     .on_gap = on_gap,
 };

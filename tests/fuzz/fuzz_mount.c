@@ -126,7 +126,8 @@ void __wrap_notifier_await(struct notifier *n, uint64_t number, struct loop_wake
         w++;
         INVARIANT(w < all.waiters + NOTIFIER_COUNT);
     }
-    *w = (struct waiter){.wake = wake, .awaited = number, .is_waiting = true};
+    if (!w->is_waiting || number < w->awaited)
+        *w = (struct waiter){.wake = wake, .awaited = number, .is_waiting = true};
     wake_waiters();
 }
 
