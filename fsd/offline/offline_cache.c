@@ -48,6 +48,7 @@ struct offline_cache {
     struct fs *fs;
     struct offline_file *file;
     struct offline_tree tree;
+    struct directory_ranges watched;
     bool has_tree;
     struct buf owner;  /* the prefix and, after a NUL, the user */
     int64_t silent_ns; /* when the connection was last found silent */
@@ -335,7 +336,7 @@ static void on_write(struct fs *fs, const char *path, struct slice request, stru
     r = etcdserverpb__txn_request__unpack(NULL, request.len, request.data);
     done = etcdserverpb__txn_response__unpack(NULL, response.len, response.data);
     if (r && done && done->succeeded && done->header)
-        offline_tree_apply_txn(&c->tree, r, done->header->revision);
+        offline_tree_apply_txn(&c->tree, &c->watched, r, done->header->revision);
     if (r)
         etcdserverpb__txn_request__free_unpacked(r, NULL);
     if (done)
@@ -575,6 +576,7 @@ static void load_file(struct offline_cache *c, const char *dir)
 
     buf_fini(&content);
     if (st == ST_OK) {
+        offline_tree_drop_unwatched(&c->tree, &c->watched);
         c->has_tree = true;
         c->fs->store->fresh_ns = c->tree.fresh_ns && c->tree.fresh_ns < valid_ns ? c->tree.fresh_ns : valid_ns;
         remember_history(c->fs->store, &c->tree);
@@ -600,6 +602,7 @@ enum status offline_cache_start(struct fs *fs, const char *dir, struct slice use
     fs->fallback = &fallback;
     c->fs = fs;
     c->file = file;
+    c->watched = directory_ranges_of(buf_slice(&fs->root));
     buf_append_slice(&c->owner, buf_slice(&fs->root));
     if (user.len) {
         buf_append_byte(&c->owner, 0);
@@ -653,6 +656,7 @@ void offline_cache_stop(struct fs *fs)
     buf_fini(&c->from);
     buf_fini(&c->end);
     buf_fini(&c->owner);
+    directory_ranges_fini(&c->watched);
     free(c);
     fs->keep = NULL;
     fs->fallback = NULL;

@@ -211,6 +211,24 @@ static void predict_patch(struct offline_tree *t, const Etcdserverpb__TxnRequest
     predict_put(t, txn, &put, rev);
 }
 
+/* The range is as in a RangeRequest. */
+static bool is_in_range(struct slice key, struct slice from, struct slice end)
+{
+    bool is_open = end.len == 1 && !end.data[0];
+
+    if (!end.len)
+        return slice_equal(key, from);
+    return slice_compare(from, key) <= 0 && (is_open || slice_compare(key, end) < 0);
+}
+
+static bool is_watched(const struct directory_ranges *watched, ProtobufCBinaryData key)
+{
+    for (unsigned n = 0; n < watched->count; n++)
+        if (is_in_range(slice_of(key.data, key.len), buf_slice(&watched->list[n].from), buf_slice(&watched->list[n].end)))
+            return true;
+    return false;
+}
+
 static void predict_delete(struct offline_tree *t, const Etcdserverpb__DeleteRangeRequest *r, int64_t rev)
 {
     struct slice from = slice_of(r->key.data, r->key.len), end = slice_of(r->range_end.data, r->range_end.len);
@@ -218,20 +236,19 @@ static void predict_delete(struct offline_tree *t, const Etcdserverpb__DeleteRan
     for (struct offline_key *k = end.len ? t->keys : find(t, from); k; k = end.len ? k->hh.next : NULL) {
         struct slice key = slice_of(k->kv.key.data, k->kv.key.len);
         Mvccpb__KeyValue kv = k->kv;
-        bool is_open = end.len == 1 && !end.data[0];
         kv.mod_revision = rev;
-        if (!k->is_deleted && (!end.len || (slice_compare(from, key) <= 0 && (is_open || slice_compare(key, end) < 0))))
+        if (!k->is_deleted && is_in_range(key, from, end))
             predict(t, &kv, true);
     }
 }
 
-void offline_tree_apply_txn(struct offline_tree *t, const Etcdserverpb__TxnRequest *r, int64_t rev)
+void offline_tree_apply_txn(struct offline_tree *t, const struct directory_ranges *watched, const Etcdserverpb__TxnRequest *r, int64_t rev)
 {
     if (rev <= t->watch_rev)
         return; /* the watch was faster, and the tombstone of a later deletion may be gone */
     for (size_t n = 0; n < r->n_success; n++) {
         const Etcdserverpb__RequestOp *op = r->success[n];
-        if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
+        if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT && is_watched(watched, op->request_put->key))
             predict_put(t, r, op->request_put, rev);
         else if (patch_request_of(op))
             predict_patch(t, r, op, rev);
@@ -256,6 +273,13 @@ void offline_tree_drop_tombstones(struct offline_tree *t)
     HASH_ITER (hh, t->keys, k, next)
         if (k->is_deleted)
             drop(t, k);
+}
+
+void offline_tree_drop_unwatched(struct offline_tree *t, const struct directory_ranges *watched)
+{
+    for (struct offline_key *k = t->keys; k; k = k->hh.next)
+        k->is_deleted |= !is_watched(watched, k->kv.key);
+    offline_tree_drop_tombstones(t);
 }
 
 void offline_tree_drop_tombstone(struct offline_tree *t, struct slice key)

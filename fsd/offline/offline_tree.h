@@ -23,6 +23,7 @@
 
 #include "common/buf.h"
 #include "common/status.h"
+#include "proto/directory_ranges.h"
 #include "proto/rpc.pb-c.h"
 
 struct offline_key;
@@ -45,8 +46,13 @@ enum offline_mark {
 
 /* Applies a put or deletion, unless it is outdated. Returns false, and changes nothing, for a delta whose base value is missing. */
 bool offline_tree_apply(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool is_deleted);
-/* Applies a transaction that this mount committed at rev, so that the mount reads its own writes. Watch events override the result. */
-void offline_tree_apply_txn(struct offline_tree *t, const Etcdserverpb__TxnRequest *r, int64_t rev);
+/*
+ * Applies a transaction that this mount committed at rev, so that the mount reads its own writes. Watch events override the result. Keys
+ * outside the watched ranges, such as those of locks, are left out, because no event would report their deletion.
+ */
+void offline_tree_apply_txn(struct offline_tree *t, const struct directory_ranges *watched, const Etcdserverpb__TxnRequest *r, int64_t rev);
+/* Drops the keys outside the watched ranges, which files of releases up to 0.8.0 contain. */
+void offline_tree_drop_unwatched(struct offline_tree *t, const struct directory_ranges *watched);
 /* Drop all tombstones, or that of one key. Call them only when no older change can arrive any more. */
 void offline_tree_drop_tombstones(struct offline_tree *t);
 void offline_tree_drop_tombstone(struct offline_tree *t, struct slice key);

@@ -351,3 +351,13 @@ def test_changes_before_a_broken_connection_are_cached(cluster, mount_on, tmp_pa
         cluster.stop()
         wait_until("the kept tree is shown", lambda: read(mount.at(".status/health")) == b"unreachable\n")
         assert sorted(os.listdir(mount.path)) == ["changed", "last"] and read(mount.at("changed")) == b"new"
+
+
+def test_released_locks_and_ended_leases_leave_the_offline_cache(cluster, mount_on, tmp_path):
+    mount = mount_on(cluster[0], f"keep={tmp_path}/kept")
+    mount.wait_idle(ignore=SOON)
+    sh("flock bygone true; rm bygone; mkdir .leases/bygone; rmdir .leases/bygone", cwd=mount.path)
+    for letter in b"abcdefgh":  # enough for a rewrite of the cache file
+        write(mount.at("f"), bytes([letter]) * 500_001)
+        mount.wait_idle(ignore=SOON)
+    assert [path.name for path in (tmp_path / "kept").iterdir() if b"bygone" in path.read_bytes()] == []

@@ -153,6 +153,14 @@ static void other_requests_are_not_served(void **state)
     offline_tree_fini(&t);
 }
 
+static void apply_txn(struct offline_tree *t, const Etcdserverpb__TxnRequest *txn, int64_t rev)
+{
+    struct directory_ranges watched = directory_ranges_of(slice_of_text("/"));
+
+    offline_tree_apply_txn(t, &watched, txn, rev);
+    directory_ranges_fini(&watched);
+}
+
 /* The mount's transaction is visible at once; the watch event of the same revision overrides it. */
 static void own_writes_are_visible_before_their_events(void **state)
 {
@@ -172,7 +180,7 @@ static void own_writes_are_visible_before_their_events(void **state)
     txn_delete(&request, TXN_THEN, slice_of_text("/"), slice_of_text("0"));
     txn_put(&request, TXN_THEN, slice_of_text("/new"), slice_of_text("1"), 7);
     txn = etcdserverpb__txn_request__unpack(NULL, buf_len(&request), buf_slice(&request).data);
-    offline_tree_apply_txn(&t, txn, m.rev + 1);
+    apply_txn(&t, txn, m.rev + 1);
     r = read_range(&t, &all);
     assert_true(r->n_kvs == 1 && is_at(r->kvs[0], "/new", "1") && r->kvs[0]->lease == 7 && r->kvs[0]->mod_revision == m.rev + 1);
     etcdserverpb__range_response__free_unpacked(r, NULL);
@@ -459,7 +467,7 @@ static void an_own_delta_is_not_applied_twice(void **state)
     (void)state;
     txn_put(&request, TXN_THEN, a.key, slice_of_text("value"), 0);
     txn = etcdserverpb__txn_request__unpack(NULL, buf_len(&request), buf_slice(&request).data);
-    offline_tree_apply_txn(&t, txn, 7);
+    apply_txn(&t, txn, 7);
     kv.key = (ProtobufCBinaryData){.data = name, .len = 2};
     kv.mod_revision = 7;
     kv.mod_time = 99;
