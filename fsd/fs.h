@@ -86,6 +86,7 @@ struct fs {
     struct replay_queue *replays; /* NULL without -o inotify */
     struct lease_holds *lease_holds;
     struct watch_readers *watch_readers;
+    struct forget *forget;
 };
 
 static inline struct fh *fh_of(const struct fuse_file_info *fi)

@@ -119,6 +119,8 @@ libfsd_a_SOURCES = \
 	fsd/inotify/replay_calls.c fsd/inotify/replay_queue.h \
 	fsd/inotify/replay_thread.c fsd/inotify/replay_thread.h \
 	fsd/inotify/rescan.c fsd/inotify/rescan.h \
+	fsd/views/forget.c fsd/views/forget.h \
+	fsd/views/kernel_name.c fsd/views/kernel_name.h \
 	fsd/views/lease_dirs.c \
 	fsd/views/lease_files.c \
 	fsd/views/lease_modes.c fsd/views/lease_modes.h \

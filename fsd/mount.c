@@ -39,6 +39,7 @@
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/setattr.h"
 #include "fsd/tree/tree.h"
+#include "fsd/views/forget.h"
 #include "fsd/views/leases.h"
 #include "fsd/views/watch_reader.h"
 #include "fskeys/failover.h"
@@ -96,6 +97,7 @@ static const struct subscriber *const subscribers[] = {
     &locks_subscriber,
     &lease_holds_subscriber,
     &watch_reader_subscriber,
+    &forget_subscriber,
     NULL,
 };
 
@@ -369,6 +371,7 @@ static void fs_begin(struct mount *m)
     commit_timer_init(fs);
     watch_readers_start(fs);
     locks_start(fs);
+    forget_start(fs);
     arena_init(&fs->arena);
     set_root(fs);
     ino_table_init(&fs->table, buf_slice(&fs->root), VALUE_CACHE_BYTES_MAX);
@@ -556,6 +559,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
     }
     offline_cache_stop(fs);
     identity_stop(fs);
+    forget_stop(fs);
     failures_stop(fs);
     failover_free(m.failover);
     grpc_channel_free(fs->channel);

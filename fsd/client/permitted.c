@@ -45,14 +45,14 @@ bool permitted_directory(const struct fs *fs, struct slice prefix)
     return !fs->store->is_limited || !fs->store->permissions || has_all(fs, KEY_PERMISSION_READ, prefix);
 }
 
-struct slice permitted_any_key(struct op *op)
+struct slice permitted_any_key(const struct fs *fs)
 {
-    const struct fs *fs = op->fs;
+    CLEANUP(buf_fini) struct buf end = {0};
     struct slice first, from, to;
 
-    fs_root_range(fs, &first, &op->end);
+    fs_root_range(fs, &first, &end);
     return fs->store->is_limited && fs->store->permissions &&
-                   key_permissions_next(fs->store->permissions, KEY_PERMISSION_READ, first, buf_slice(&op->end), &from, &to)
+                   key_permissions_next(fs->store->permissions, KEY_PERMISSION_READ, first, buf_slice(&end), &from, &to)
                ? from
                : first;
 }

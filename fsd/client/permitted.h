@@ -13,8 +13,8 @@ mode_t permitted_denied_modes(const struct fs *fs, const struct ino *i);
 bool permitted_key(const struct fs *fs, struct slice key); /* for reading */
 /* Returns whether all keys below the prefix may be read. */
 bool permitted_directory(const struct fs *fs, struct slice prefix);
-/* Returns a key of the mount that may be read, for a request that needs only the response header. It is valid until the op's next call. */
-struct slice permitted_any_key(struct op *op);
+/* Returns a key of the mount that may be read, for a request that needs only the response header. Use it at once. */
+struct slice permitted_any_key(const struct fs *fs);
 /*
  * Checks write permission at open, because the error of a deferred commit might not reach the writer. If it returns false, the op has
  * failed, or again(op) is called after the permissions have been refreshed.

@@ -202,3 +202,12 @@ void tell_name(struct teller *t, const struct ino *dir, struct slice name, bool 
     else if (!is_dir) /* such a kernel does not cache a directory's name (fs_name_timeout) */
         queue(t, NOTICE_NAME, dir->id, name);
 }
+
+void tell_name_gone(struct teller *t, uint64_t dir_id, struct slice name)
+{
+    uint64_t number = notifier_queue(t->notifier, NOTICE_NAME, dir_id, name);
+
+    if (number > t->last)
+        t->last = number;
+    schedule_bypass(t);
+}

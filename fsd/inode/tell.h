@@ -58,6 +58,8 @@ uint64_t tell_pages(struct teller *t, struct ino *i);
 void tell_listing(struct teller *t, struct ino *dir);
 /* is_dir: a directory may stand on the name, and somebody in it. */
 void tell_name(struct teller *t, const struct ino *dir, struct slice name, bool is_dir);
+/* Makes the kernel drop a name and all below it, which detaches the mounts there. It is not repeated, because the name may come back. */
+void tell_name_gone(struct teller *t, uint64_t dir_id, struct slice name);
 
 /* Queues a notice that raises the kernel's size to that of value, which is not empty. Returns its number. */
 uint64_t tell_extension(struct notifier *n, struct ino *i, const struct blob *value);

@@ -190,7 +190,7 @@ static void on_named(struct op *op, enum status st, struct slice response)
     request_ttl(op);
 }
 
-static bool parse_id(struct slice name, int64_t *ret_id)
+bool lease_parse_id(struct slice name, int64_t *ret_id)
 {
     uint64_t id = 0;
 
@@ -208,7 +208,7 @@ bool lease_name_is_id(struct slice name)
 {
     int64_t id;
 
-    return parse_id(name, &id);
+    return lease_parse_id(name, &id);
 }
 
 void lease_name_key(struct slice name, struct buf *ret_key)
@@ -233,7 +233,7 @@ void lease_find(struct op *op, struct slice name, void (*then)(struct op *op))
     struct range_args a = {.authors = true};
 
     s->then = then;
-    if (parse_id(name, &s->id)) {
+    if (lease_parse_id(name, &s->id)) {
         lease_fetch_names(op, on_names); /* a named lease has the same owner under its id */
         return;
     }
@@ -262,7 +262,7 @@ static bool copy_lease_name(struct op *op, struct lease_op *s, const char *name)
 
     if (!copy_name(op, s, name))
         return false;
-    if (parse_id(slice_of_text(name), &id))
+    if (lease_parse_id(slice_of_text(name), &id))
         snprintf(s->name, sizeof s->name, "%016" PRIx64, (uint64_t)id);
     return true;
 }
@@ -294,6 +294,7 @@ static void reply_keys_dir(struct op *op, struct ino *tree_dir)
     if (!i->tree_dir)
         ino_hold(tree_dir);
     i->tree_dir = tree_dir;
+    i->lease = lease_op_of(op)->id; /* for forget.c */
     lease_modes_copy(op->fs, i, tree_dir);
     op_set_ino(op, i);
     op_reply_entry(op, i, false);
@@ -475,7 +476,7 @@ static void lease_mkdir(struct op *op, const char *name, mode_t mode)
     if (!copy_lease_name(op, s, name))
         return;
     r.ttl = TTL_DEFAULT_S;
-    if (!parse_id(slice_of_text(name), &r.id)) {
+    if (!lease_parse_id(slice_of_text(name), &r.id)) {
         r.id = 0; /* the store chooses one */
     } else if (!r.id) {
         op_fail(op, EINVAL);

@@ -69,6 +69,7 @@ void lease_revoke_in_background(struct fs *fs, int64_t id);
 
 #define LEASE_ID_DIGITS 16
 void lease_name_key(struct slice name, struct buf *ret_key);
+bool lease_parse_id(struct slice name, int64_t *ret_id);
 bool lease_name_is_id(struct slice name);
 /* Sends a Range request for all name keys, with their authors. */
 void lease_fetch_names(struct op *op, op_then_fn then);

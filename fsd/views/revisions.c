@@ -59,7 +59,7 @@ static void send_probe(struct op *op)
 {
     struct range_args a = {.rev = probe_of(op)->rev, .serializable = !op->linearizable, .count_only = true};
 
-    a.key = permitted_any_key(op);
+    a.key = permitted_any_key(op->fs);
     op_call_range(op, &a, on_response);
 }
 
