@@ -11,6 +11,7 @@ from conftest import WAIT_SECONDS, read, sh, wait_until, write
 from timers import expire, paused, raftd_cluster  # noqa: F401
 
 JOBS = pathlib.Path(__file__).resolve().parents[3] / "examples" / "jobs"
+COMMANDS = ["once . report", "in-turn . upgrade", "register . web 10.0.0.5:80"]
 
 
 @pytest.fixture
@@ -106,15 +107,54 @@ def test_a_rolling_restart_stops_if_a_node_dies_during_its_step(nodes, tmp_path)
     assert_stopped(nodes[1])
 
 
-def test_a_job_is_skipped_if_its_last_run_cannot_be_read(tmp_path):
+def test_a_job_is_skipped_if_its_last_run_cannot_be_read(mount, tmp_path):
     (tmp_path / "cat").symlink_to("/bin/false")
-    done = sh(f"PATH={tmp_path}:$PATH {JOBS}/once {tmp_path} report echo ran", check=False)
+    done = sh(f"PATH={tmp_path}:$PATH {JOBS}/once {mount.path} report echo ran", check=False)
     assert (done.returncode, done.stdout) == (1, "")
 
 
-def test_a_turn_is_skipped_if_the_check_misses_an_unfinished_one(tmp_path):
+def test_a_turn_is_skipped_if_the_check_misses_an_unfinished_one(mount):
     """test -e is false for a dangling link, as it is after a failed lookup."""
-    (tmp_path / "turns").mkdir()
-    (tmp_path / "turns" / "upgrade.begun").symlink_to("missing")
-    done = sh(f"{JOBS}/in-turn {tmp_path} upgrade echo ran", check=False)
+    os.mkdir(mount.at("turns"))
+    os.symlink("missing", mount.at("turns", "upgrade.begun"))
+    done = sh(f"{JOBS}/in-turn {mount.path} upgrade echo ran", check=False)
     assert done.returncode and not done.stdout
+
+
+def test_a_job_fails_if_its_last_run_is_no_minute(mount):
+    done = sh(f"mkdir jobs; echo never >jobs/report; {JOBS}/once . report echo ran", cwd=mount.path, check=False)
+    assert (done.returncode, done.stdout) == (1, "")
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_nothing_runs_or_is_written_without_the_mount(tmp_path, command):
+    done = sh(f"{JOBS}/{command} echo ran", cwd=tmp_path, check=False)
+    assert (done.returncode, done.stdout, os.listdir(tmp_path)) == (1, "", [])
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("command", COMMANDS)
+def test_a_command_runs_only_after_an_outage(alone, mount_on, command):
+    mount = mount_on(alone, "timeout=1")
+    script = f"cd {mount.path} && {JOBS}/{command} echo ran"
+    alone.kill9()
+    done = sh(script, check=False)
+    assert done.returncode and not done.stdout
+    alone.start()
+    wait_until("the mount is back", lambda: read(mount.at(".status", "health")) == b"ok\n")
+    assert sh(script).stdout == "ran\n"
+
+
+@pytest.mark.full
+def test_a_service_registers_again_after_a_restart_of_its_mount(store, nodes):
+    restarted, other = nodes[:2]
+    with start_job("register", restarted, "web", "10.0.0.5:80", "sleep", "1000") as program:
+        try:
+            wait_until("it is there", lambda: addresses(other))
+            (lease,) = os.listdir(other.at("services/web"))
+            restarted.kill9()
+            os.rmdir(other.at(".leases", lease))  # instead of waiting for its expiry
+            restarted.start()
+            wait_until("it is back", lambda: addresses(other))
+        finally:
+            os.killpg(program.pid, signal.SIGKILL)
