@@ -50,6 +50,7 @@ EXTRA_DIST += doc/guide/monitoring.md
 EXTRA_DIST += doc/guide/mount-uses.md
 EXTRA_DIST += doc/guide/mount.md
 EXTRA_DIST += doc/guide/production.md
+EXTRA_DIST += doc/guide/replacing.md
 EXTRA_DIST += doc/guide/security.md
 EXTRA_DIST += doc/guide/sync.md
 EXTRA_DIST += doc/guide/troubleshooting.md

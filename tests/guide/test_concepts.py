@@ -4,6 +4,6 @@
 
 def test_the_page(page, mounted):
     concepts = page("concepts.md")
-    assert concepts.run(mounted, until="Revisions").split() == ["/app/limit", "10"]
+    assert concepts.run(mounted, until="Revisions").split() == ["10"]
     assert concepts.run(mounted, until="Reads") == "10\n"
     assert concepts.run(mounted).split()[:3] == ["20", "20", "ok"]

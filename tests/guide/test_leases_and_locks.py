@@ -1,18 +1,75 @@
 # SPDX-License-Identifier: Apache-2.0
 """The commands of leases-and-locks.md take locks, and create files that end with their leases."""
 
-import re
-
 import pages
-from waiting import wait_until
+import pytest
+from walkthrough import repeat, succeeds, wait_for
+
+BLOCKS = pages.read_blocks(pages.find("leases-and-locks.md"))
+# Like most daemons, this service exits with 0 on SIGTERM.
+SERVICE = "trap 'kill $!; echo stop >>events; exit 0' TERM; sleep 1000 & echo start >>events; wait"
 
 
-def test_a_leader_stops_its_service_when_its_lock_is_broken(mounted):
-    recipe = re.search(r"^flock \S+leader.lock.*?wait \$service'$", (pages.SOURCE / "doc/guide/leases-and-locks.md").read_text(), re.M | re.S)[0]
-    mounted.run(f"mkdir /mnt/raftfs/jobs\n({recipe.replace('sleep 1 &', 'sleep 1000 &')} || echo $? >status) 2>leader.log &")
-    wait_until("the leader runs", lambda: mounted.run("find /mnt/raftfs/jobs -name leader.alive"))
-    mounted.run("raftctl locks break /jobs/leader.lock")
-    wait_until("the service gets SIGTERM", lambda: mounted.run("cat status 2>/dev/null || true") == "143\n")
+def stand_for_election(machine):
+    (recipe,) = [block.code for block in BLOCKS if "leader.lock" in block.code]
+    machine.run(f"cat >service <<'END'\n{SERVICE}\nEND\nmkdir -p /mnt/raftfs/jobs")
+    machine.run(f"(set +e; {recipe.replace('sleep 1 &', 'sh service &')}) 2>leader.log &")
+
+
+def wait_events(machine, events):
+    wait_for(machine, f"xargs <events | grep '^{events}'")
+
+
+@pytest.mark.parametrize(
+    ("fault", "repair"),
+    [
+        ("raftctl locks break /jobs/leader.lock", ""),
+        pytest.param("systemctl restart mnt-raftfs.mount", "", marks=pytest.mark.full),
+        pytest.param("systemctl stop mnt-raftfs.mount", "systemctl start mnt-raftfs.mount", marks=pytest.mark.full),
+        pytest.param("systemctl stop raftd", "systemctl start raftd", marks=pytest.mark.full),
+        pytest.param("mv /mnt/raftfs/jobs /mnt/raftfs/x; raftctl rm -r /x", "mkdir /mnt/raftfs/jobs", marks=pytest.mark.full),
+    ],
+)
+def test_a_leader_stops_its_service_and_stands_again(mounted, fault, repair):
+    stand_for_election(mounted)
+    wait_events(mounted, "start")
+    mounted.run(fault)
+    wait_events(mounted, "start stop")
+    mounted.run(repair)
+    wait_events(mounted, "start stop start")
+
+
+@pytest.mark.full
+def test_a_leader_stands_again_after_a_partition(machines):
+    a, b = machines["a"], machines["b"]
+    machines.serve_ssh("a")
+    a.run("systemd-sysusers raftd.conf\nraftctl init")
+    b.run("ssh a raftctl invite b --mount-only --read-write | raftctl join")
+    stand_for_election(b)
+    wait_events(b, "start")
+    stand_for_election(a)
+    machines.hosts["b"].cut()
+    wait_events(b, "start stop")
+    wait_events(a, "start")
+    machines.hosts["b"].heal()
+    a.run("systemctl stop mnt-raftfs.mount")
+    wait_events(b, "start stop start")
+
+
+def test_only_a_link_has_its_value_in_its_first_revision(mounted):
+    mounted.run("mkdir /mnt/raftfs/jobs")
+    repeat("leases-and-locks.md", "Claim a name once", mounted)
+    for name, size in ("initialized", "0\n"), ("owner", "1\n"):
+        created = mounted.run(f"raftctl log /jobs/{name}").splitlines()[-1].split()[0]
+        assert mounted.run(f"stat -c %s /mnt/raftfs/.revisions/{created}/jobs/{name}") == size
+
+
+@pytest.mark.parametrize("unit", ["mnt-raftfs.mount", pytest.param("raftd", marks=pytest.mark.full)])
+def test_the_counter_keeps_its_value(mounted, unit):
+    (counter,) = [block.code for block in BLOCKS if "runs.lock" in block.code]
+    mounted.run(f"mkdir /mnt/raftfs/jobs\necho 7 >/mnt/raftfs/jobs/runs\nsystemctl stop {unit}")
+    assert not succeeds(mounted, counter)
+    assert mounted.run(f"systemctl start {unit}\n{counter}\ncat /mnt/raftfs/jobs/runs") == "8\n"
 
 
 def test_the_page(page, mounted):

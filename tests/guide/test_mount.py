@@ -1,11 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """The commands of mount.md mount a prefix by hand and from fstab, watch it, and read it without the cluster."""
 
+from walkthrough import stored, wait_for
 
-def test_the_page(page, mounted):
-    mount = page("mount.md")
-    mount.run(mounted, until="React to changes")
-    assert "allow_other" in mounted.run("findmnt -no OPTIONS /mnt/config")
-    assert mount.run(mounted, until="Keep reading while the cluster is down") == "put limit\n"
-    mount.run(mounted)
-    assert mounted.run("etcdctl get --print-value-only /app/limit").split() == ["40"]
+
+def test_the_page(page, machines):
+    mount, a = page("mount.md"), machines["a"]
+    a.run("systemd-sysusers raftd.conf\nraftctl init")
+    mount.run(a, until="React to changes")
+    assert "allow_other" in a.run("findmnt -no OPTIONS /mnt/config")
+    assert mount.run(a) == "put limit\n"
+    wait_for(a, "! grep . /mnt/config/.status/pending")
+    assert a.run("umount /mnt/config\nsystemctl stop raftd\nmount /mnt/config\ncat /mnt/config/limit") == "30\n"
+    a.run("systemctl start raftd\necho 40 >/mnt/config/limit")
+    assert stored(a, "/app/limit") == "40"

@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The recipes of sync.md work, and its settings files are valid."""
+"""The recipes of sync.md work, and keep their files after a bad edit and in an outage. Its settings files are valid."""
 
 import re
 import shutil
 
 import pages
 import pytest
+from walkthrough import succeeds
+
+SYNC = re.compile(r"^.*raftctl sync ", re.MULTILINE)
 
 
 def test_the_page(page, machines):
@@ -21,3 +24,15 @@ def test_the_page(page, machines):
     assert host.run("stat -c '%a %U:%G' /run/app-secrets/password") == "640 root:daemon\n"
     for settings in re.findall(r"```text\n(.*?)```", (pages.GUIDE / "sync.md").read_text(), re.DOTALL):
         assert "--check=" in host.run(f"cat > app.env <<'END'\n{settings}END\nraftctl sync-unit app.env --dry-run")
+
+    files = "grep -r . etc/conf.d/* etc/shop.conf etc/private etc/overlay etc/filled /run/app-secrets"
+    before = host.run(files)
+    commands = [block.code[found.start() :] for block in pages.read_blocks(pages.find("sync.md")) if (found := SYNC.search(block.code))]
+    host.run("raftctl put /sites/shop.conf bad\nraftctl rm -r /app/common\nraftctl put /secrets/password.age bad")
+    for command in commands:
+        if re.search("--check|--render", command):
+            assert not succeeds(host, command), command
+    host.run("systemctl stop raftd\nETCDCTL_COMMAND_TIMEOUT=100ms ETCDCTL_DIAL_TIMEOUT=100ms")
+    for command in commands:
+        assert not succeeds(host, command), command
+    assert host.run(files) == before

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The recipes of mount-uses.md work with Debian's systemd, nginx and certbot. Pebble is the certificate authority."""
+"""The recipes of mount-uses.md work with Debian's systemd, nginx and certbot. Pebble is the certificate authority.
+
+The machine b already serves a site with a certificate. Each recipe goes through a bad edit, an outage and a stopped mount.
+"""
 
 import contextlib
 import json
@@ -19,7 +22,14 @@ PEBBLE = {"listenAddress": ":14000", "certificate": "ca.pem", "privateKey": "ca.
 START_PEBBLE = """cat >pebble.json
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=pebble -keyout ca.key -out ca.pem
 systemd-run --same-dir -E PEBBLE_VA_NOSLEEP=1 -E PEBBLE_WFE_NONCEREJECT=0 pebble -config pebble.json"""
-RENEW = "certbot renew --force-renewal --no-random-sleep-on-renew"
+LOCAL_SITE = "local.example.com"
+SERVE_LOCAL_SITE = """rm -f /etc/nginx/sites-enabled/default
+echo 'server { listen 80; root /var/www/html; }' >/etc/nginx/sites-enabled/local
+mkdir -p /var/www/html
+echo local >/var/www/html/index.html
+systemctl enable --now nginx"""
+NGINX_PID = "systemctl show --property MainPID --value nginx"
+RENEW = "certbot renew --config-dir /mnt/raftfs/letsencrypt --force-renewal --no-random-sleep-on-renew"
 
 
 @pytest.fixture
@@ -32,10 +42,11 @@ def machines(build, tmp_path):
         b.run("raftctl join", stdin=a.run("raftctl invite b --mount-only --read-write"))
         for machine in a, b:
             machine.copy_packages("nginx", "certbot", "pebble", "curl", "python3-cffi-backend")  # the last provides a virtual package
-            machine.run("systemctl daemon-reload\nsystemctl enable nginx")
+            machine.run(f"systemctl daemon-reload\n{SERVE_LOCAL_SITE}")
             machine.run(f"printf '\nserver = https://{a.address}:14000/dir\nno-verify-ssl = true\n' >>/etc/letsencrypt/cli.ini")
-        a.run(f"echo {b.address} {SITE} >>/etc/hosts\n{START_PEBBLE}", stdin=json.dumps({"pebble": PEBBLE}))
+        a.run(f"echo {b.address} {SITE} {LOCAL_SITE} >>/etc/hosts\n{START_PEBBLE}", stdin=json.dumps({"pebble": PEBBLE}))
         a.wait_for("curl -fk https://localhost:14000/dir")
+        b.run(f"certbot certonly -n --agree-tos -m admin@example.com --webroot -w /var/www/html -d {LOCAL_SITE}")
         yield a, b
 
 
@@ -50,11 +61,20 @@ def wait_answer(machines, text):
 
 def check_edits(a, b):
     wait_answer((a, b), "closed")
-    a.run("echo broken >/mnt/raftfs/nginx/broken.conf")
-    b.wait_for("journalctl -u nginx-reload | grep 'emerg.*broken.conf'")
+    a.run("echo broken >>/mnt/raftfs/nginx/shop.conf")
+    b.wait_for("journalctl -u nginx-reload | grep 'emerg.*shop.conf'")
     assert b.run(GET) == "closed\n"
-    a.run("cd /mnt/raftfs/nginx\nrm broken.conf\nfor n in $(seq 20); do sed -i -E s/closed[0-9]*/closed$n/ shop.conf; done")
+    a.run("cd /mnt/raftfs/nginx\nsed -i /broken/d shop.conf\nfor n in $(seq 20); do sed -i -E s/closed[0-9]*/closed$n/ shop.conf; done")
     wait_answer((a, b), "closed20")
+
+
+def check_taken_port(a):
+    a.run("systemd-run -u taken --socket-property ListenStream=0.0.0.0:81 true")
+    a.run("sed -i 's/closed20/moved/; 1a listen 81;' /mnt/raftfs/nginx/shop.conf")
+    a.wait_for("journalctl -u nginx-reload | grep 'did not load the files.*in use'")
+    assert "Reloaded" not in a.run("journalctl -u nginx")
+    a.run("systemctl stop taken.socket")
+    wait_answer([a], "moved")
 
 
 def wait_current_certificate(machines):
@@ -77,6 +97,63 @@ def check_renewal(a, b):
     assert "Permission denied" in b.attempt(f"runuser -u www-data cat {os.path.dirname(CERTIFICATE)}/privkey.pem").stderr
 
 
+def run_certbots_timer(b):
+    """Checks that the local certificate is renewed, and returns whether the unit of the shared ones has succeeded."""
+    show = f"cat /etc/letsencrypt/live/{LOCAL_SITE}/cert.pem"
+    before = b.run(show)
+    b.run("systemctl start certbot")
+    b.wait_for("! systemctl list-jobs | grep certbot")
+    assert b.run(show) != before
+    return b.attempt("systemctl is-failed certbot-shared").returncode != 0
+
+
+def check_timer(a, b):
+    first = wait_current_certificate((a, b))
+    b.run("echo force-renewal = true >>/etc/letsencrypt/cli.ini\necho broken >/mnt/raftfs/letsencrypt/renewal/broken.conf")
+    assert not run_certbots_timer(b)
+    assert wait_current_certificate((a, b)) != first
+    b.run("rm /mnt/raftfs/letsencrypt/renewal/broken.conf")
+
+
+def recipe(text):
+    (code,) = [block.code for block in page("mount-uses.md").remaining if text in block.code]
+    return code
+
+
+def check_interruption(a, b, machine, unit):
+    """Stops the unit on that machine. Meanwhile b keeps its sites, and starts no work."""
+    a.run("echo of >/mnt/raftfs/flags/freeze\necho edited >/mnt/raftfs/jobs/report")
+    b.wait_for("grep -x of /mnt/raftfs/flags/freeze")
+    answer, poller = b.run(GET), b.start(recipe("until ["))
+    b.run("systemctl stop nginx-reload")  # it would bring the next change into the kernel's cache
+    a.run("sed -i '1a # uncached' /mnt/raftfs/nginx/shop.conf")
+    b.wait_for("! grep . /mnt/raftfs/.status/pending")
+    machine.run(f"systemctl stop {unit}")
+    b.run("systemctl start nginx-reload")
+    job, service, reload = b.start("/etc/cron.daily/report"), b.start(recipe("/hold")), b.start("systemctl reload nginx")
+    assert not run_certbots_timer(b)
+    for process in service, reload:
+        assert process.wait(containers.COMMAND_SECONDS) != 0
+    assert b.run(GET) == answer
+    assert poller.poll() is None
+
+    machine.run(f"systemctl start {unit}")
+    for each in a, b:
+        each.wait_for("grep -x ok /mnt/raftfs/.status/health")
+    a.run(f"echo off >/mnt/raftfs/flags/freeze\nsed -i s/{answer.strip()}/{unit}/ /mnt/raftfs/nginx/shop.conf")
+    wait_answer((a, b), unit)
+    poller.communicate(timeout=containers.COMMAND_SECONDS)
+    days = (job.communicate(timeout=containers.COMMAND_SECONDS)[0] + a.run("/etc/cron.daily/report")).splitlines()
+    assert days and len(days) == len(set(days))
+
+
+def check_fstab_line(a):
+    """Nothing reaches the disk below the stopped mount of mount.md."""
+    a.run("systemctl stop mnt-config.mount")
+    assert "Operation not permitted" in a.attempt("echo 1 >/mnt/config/limit").stderr
+    a.run("systemctl start mnt-config.mount")
+
+
 def check_cron_job(a, b):
     assert a.attempt("/etc/cron.daily/report >/dev/full").returncode != 0
     jobs = [machine.start("run-parts --regex '^report$' /etc/cron.daily") for machine in (a, b, a, b)]
@@ -90,17 +167,27 @@ def test_the_page(machines):
     uses = page("mount-uses.md")
     with contextlib.closing(a.open_shell()) as on_a, contextlib.closing(b.open_shell()) as on_b:
         shells = {"a": on_a, "b": on_b}
+        for name in "concepts.md", "replacing.md", "mount.md", "leases-and-locks.md":
+            page(name).run(on_a)
+        check_fstab_line(a)
+        nginx = b.run(NGINX_PID)
         uses.run(shells, until="Share certbot's certificates")
         check_edits(a, b)
+        check_taken_port(a)
         uses.run(shells)
+        check_timer(a, b)
         check_renewal(a, b)
         check_cron_job(a, b)
+        check_interruption(a, b, a, "raftd")
         assert a.run("sort /mnt/raftfs/.linearizable/services/*") == "a:80\nb:80\n"
         on_b.run("exec 9<&-")
         a.wait_for('test "$(cat /mnt/raftfs/services/*)" = a:80')
+    check_interruption(a, b, b, "mnt-raftfs.mount")
+    assert run_certbots_timer(b)
+    assert (b.run(NGINX_PID), b.run("curl -fsS http://127.0.0.1/")) == (nginx, "local\n")
 
     b.run("echo RAFTFS_EXTRA_OPTIONS=keep=/var/lib/raftfs.kept >/etc/default/mnt-raftfs\nsystemctl restart mnt-raftfs.mount")
-    a.run("sed -i s/closed20/remounted/ /mnt/raftfs/nginx/shop.conf")
+    a.run("sed -i s/mnt-raftfs.mount/remounted/ /mnt/raftfs/nginx/shop.conf")
     wait_answer(machines, "remounted")
     b.wait_for("! grep . /mnt/raftfs/.status/pending")
     a.power_off()

@@ -31,6 +31,12 @@ def wait_answer(path, text):
     wait_until(f"{path} answers {text}", lambda: answer() == text)
 
 
+def check_outage(node, path, text):
+    node.kill9()
+    wait_answer(path, text)
+    node.start()
+
+
 def test_nginx_shares_conf_d_with_the_package(node, publish, start, tmp_path_factory):
     nginx, home = find("nginx"), tmp_path_factory.mktemp("nginx")
 
@@ -55,6 +61,7 @@ def test_nginx_shares_conf_d_with_the_package(node, publish, start, tmp_path_fac
             with pytest.raises(AssertionError, match=f"{message}.*rolled back"):
                 publish({"site.conf": bad}, "--wait")
         assert (home / "reloads").read_text() == "\n"
+        check_outage(node, home / "site", "one")
         good = {"renamed.conf": server("site", "return 200 two;")}
         publish(good, "--wait")
         wait_answer(home / "site", "two")
@@ -73,9 +80,10 @@ def test_the_guides_reload_of_nginx_fails_if_a_port_is_in_use(node, publish, sta
     temporary = "".join(f"{kind}_temp_path {home}/temp; " for kind in ("client_body", "fastcgi", "proxy", "scgi", "uwsgi"))
     (home / "nginx.conf").write_text(f"pid {home}/pid; events {{}} http {{ access_log off; {temporary} include {conf_d}/*.conf; }}")
     command = [nginx, "-e", f"{home}/error.log", "-c", f"{home}/nginx.conf"]
-    script = re.search(r"```shell\n(.*?)```", (pages.GUIDE / "sync.md").read_text(), re.DOTALL)[1].replace("/var/log/nginx", str(home))
+    script = re.search(r"reload-nginx <<'END' &&\n(.*?)END", (pages.GUIDE / "mount-uses.md").read_text(), re.DOTALL)[1]
+    script = script.replace("/var/log/nginx", str(home))
     with service(*command, "-g", f"daemon off; error_log {home}/error.log;") as process, socket.create_server(("127.0.0.1", 0)) as other:
-        systemctl = f'systemctl() {{ if [ "$1" = show ]; then echo {process.pid}; else kill -HUP {process.pid}; fi; }}\n'
+        systemctl = f"systemctl() {{ echo {process.pid}; }}\n"
         (home / "reload").write_text(systemctl + script)
         wait_answer(home / "package", "package")
         publish(site("one"))
@@ -107,6 +115,7 @@ def test_haproxy_gets_one_file(node, publish, start, tmp_path_factory):
         with pytest.raises(AssertionError, match="check failed.*rolled back"):
             publish({"haproxy.cfg": config("bad") + "  nonsense\n"}, "--wait")
         assert (home / "reloads").read_text() == "\n" and file.read_text() == config("one")
+        check_outage(node, home / "site", "one")
         publish({"haproxy.cfg": config("two")}, "--wait")
         wait_answer(home / "site", "two")
 
@@ -125,6 +134,7 @@ def test_cron_runs_changed_and_unchanged_jobs(node, publish, start, tmp_path, mo
     publish(jobs("two"), "--wait")
     with pytest.raises(AssertionError, match="check failed.*rolled back"):
         publish({**jobs("bad"), "wrong": "61 * * * * root true\n"}, "--wait")
+    node.kill9()  # cron also starts during an outage
     hide = f"mount -t tmpfs run /run && mount --bind {empty} /var/spool/cron/crontabs && mount --bind /dev/null /etc/crontab"
     with service("unshare", "--mount", "sh", "-c", f"{hide} && mount --bind {host.dir} /etc/cron.d && exec {cron} -f"):
         wait_until("the jobs have run", lambda: sorted(os.listdir(ran)) == ["same", "two"])

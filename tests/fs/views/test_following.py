@@ -440,6 +440,23 @@ def test_the_recipe_fails_when_its_watch_does(node, mount_on, prefix, tmp_path, 
         assert process.wait(servers.PATIENCE_SECONDS) == 1
 
 
+def test_the_recipe_outlasts_an_outage_and_fails_without_its_mount(node, mount_on, tmp_path):
+    mount = mount_on(node)
+    os.mkdir(mount.at("app"))
+    write(mount.at("app", "f"), b"x")
+    script = f'note={tmp_path}/note; handle() {{ echo "$1"; }}\n{HOOK}'
+    with subprocess.Popen(["bash", "-c", script], cwd=mount.path, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+        try:
+            assert process.stdout.readline() == b"app/f\n"
+            node.stop()
+            node.start()
+            write(mount.at("app", "g"), b"x")
+            assert b"app/g\n" in process.stdout
+        finally:
+            mount.kill9()
+        assert process.wait(servers.PATIENCE_SECONDS) == 1
+
+
 def test_the_recipe_stops_at_a_change_that_it_cannot_handle(keys, mount, tmp_path):
     before = keys.put(b"app/first", b"0")
     keys.put(b"app/bad", b"0")

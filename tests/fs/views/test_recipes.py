@@ -5,6 +5,7 @@ It also runs some commands of the guide in harder cases than tests/guide/ does.
 """
 
 import configparser
+import contextlib
 import os
 import pathlib
 import re
@@ -63,6 +64,14 @@ class Shell:
     def put(self, key, text):
         with self.node.channel() as channel:
             kv.put(channel, key.encode(), text.encode())
+
+    @contextlib.contextmanager
+    def outage(self):
+        """Stops the store during the block, and the mount for good."""
+        self.mount.stop()
+        self.node.kill9()
+        yield
+        self.node.start()
 
     def _script(self, code):
         return code.replace("/mnt/raftfs", self.mount.path).replace("/etc/", f"{self.top}/etc/").replace(
@@ -124,14 +133,14 @@ def unit_command(settings):
 
 
 def test_reload_a_service(shell, running):
-    """The unit starts while the store is down."""
+    """The unit starts while the store is down, on a machine whose service already has files."""
     (settings,) = recipe("Reload a service when its configuration changes")
     shell.write("/mnt/raftfs/app/limit", "1")
-    (shell.top / "etc").mkdir()
-    shell.node.kill9()
-    running(unit_command(settings))
-    wait_until("it has started", (shell.top / "etc/.app.sync").exists)
-    shell.node.start()
+    shell.write("/etc/app/limit", "local")
+    with shell.outage():
+        running(unit_command(f"{settings}SYNC_OPTIONS='--force --settle=0s'\n"))
+        wait_until("it has started", (shell.top / "etc/.app.sync").exists)
+        assert shell.read("/etc/app/limit") == "local"
     wait_until("it has what was there", lambda: shell.read("/etc/app/limit") == "1")
     shell.put("/app/limit", "broken")
     wait_until("it rejects that", lambda: "check failed" in shell.run("raftctl rollout /app 2>&1"))
@@ -161,6 +170,10 @@ def test_roll_out_the_configuration_of_nginx(shell, running):
     assert shell.read("/etc/.nginx.sync/original/conf.d/events.conf") == "events {}"
     shell.write("/mnt/raftfs/nginx/conf.d/events.conf", "evnets {}")
     wait_until("it rejects that", lambda: 'unknown directive "evnets"' in shell.run("raftctl rollout /nginx 2>&1"))
+    with shell.outage():
+        assert shell.read("/etc/nginx/conf.d/events.conf") == "events {}"
+    shell.put("/nginx/conf.d/events.conf", "events { }")
+    wait_until("it has the correction", lambda: shell.read("/etc/nginx/conf.d/events.conf") == "events { }")
 
 
 def test_configure_a_container(shell, running):
@@ -172,11 +185,17 @@ def test_configure_a_container(shell, running):
     wait_until("the service has started", lambda: shell.read("loaded") == "1")
     shell.write("/mnt/raftfs/app/limit", "2")
     wait_until("the service has reloaded", lambda: shell.read("loaded") == "2")
+    with shell.outage():
+        second = code.replace("/config/app", "second")
+        assert shell.run(f"(export ETCDCTL_{{COMMAND,DIAL}}_TIMEOUT=100ms; {second}) 2>/dev/null || echo exited") == "exited\n"
+    shell.put("/app/limit", "broken")
+    wait_until("the unchecked edit has arrived", lambda: shell.read("loaded") == "broken")
 
 
 def test_distribute_to_machines_that_cannot_reach_the_store(shell, running):
     (code,) = recipe("Distribute to machines that cannot reach the store")
     shell.write("/etc/app.hosts", "one\ntwo\n")
+    shell.write(f"one{shell.top}/etc/app/d/limit", "local")
     shell.write("/mnt/raftfs/app/d/limit", "1")
     shell.stub("rsync", 'to=${4/:/}; [ ! -e "${4%%:*}.down" ] && mkdir -p "$to" && rm -r "$to" && cp -a "$3" "$to"')
     running(code.replace("/srv/app", "copy --settle=0s"))
@@ -189,6 +208,8 @@ def test_distribute_to_machines_that_cannot_reach_the_store(shell, running):
     shell.put("/app/d/limit", "2")
     wait_until("it rejects that", lambda: "reload failed" in shell.run("raftctl rollout /app 2>&1"))
     assert limits() == ["1", "1"]
+    with shell.outage():
+        assert limits() == ["1", "1"]
     (shell.top / "one.down").unlink()
     shell.put("/app/d/limit", "3")
     wait_until("both have the next version", lambda: limits() == ["3", "3"])
@@ -209,7 +230,17 @@ def test_compare_and_back_up(shell):
     shell.run(save)
     shell.run("rm -r /mnt/raftfs/app")
     shell.run(restore)
+    shell.mount.wait_idle(ignore=["delayed-invalidations"])
     assert shell.read("/mnt/raftfs/app/limit") == "2\n"
+
+    shell.write("/mnt/raftfs/app/limit", "3\n")
+    before = shell.run("readlink /mnt/raftfs/.revisions/current").strip()
+    shell.run(restore)
+    assert shell.run(f"cd /mnt/raftfs/.revisions; for n in $(seq {before} $(readlink current)); do cat $n/app/limit; done | uniq") == "3\n2\n"
+    with shell.outage():
+        for command in save, restore:
+            assert shell.run(f"({command}) 2>/dev/null || echo failed") == "failed\n"
+        assert shell.run("tar -xOf app.tar app/limit; ls -A /mnt/raftfs") == "2\n"
 
 
 def test_go_back_to_a_revision(shell):
