@@ -70,7 +70,7 @@ bool page_cache_delays_stat(const struct op *op)
     if (op->fh || !op->ino->is_shrinking || now >= op->begun_ns + BLOCKED_NS_MAX)
         return false;
     TAILQ_FOREACH (fh, &op->ino->readers, link)
-        if (fh->pid == op_pid(op) && !fh->pages.is_blocked)
+        if (fh->pid && fh->pid == op_pid(op) && !fh->pages.is_blocked)
             own = fh;
     return now < shrinking_until(op->ino, own);
 }
@@ -199,6 +199,8 @@ static bool may_be_for(const struct op *op, const struct fh *fh)
 {
     if (op->fh)
         return fh == op->fh;
+    if (!fh->pid && fh->pages.refusals == 1) /* its thread is still in a splice or a page fault */
+        return false;
     return fh->pid == op_pid(op) && fh->pages.later_op && op->number >= fh->pages.later_op;
 }
 
