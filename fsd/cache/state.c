@@ -141,6 +141,7 @@ static void retire(struct fs *fs, struct ino *i, bool follows)
     struct ino *old, *heir;
 
     i->retired = true;
+    i->unnamed_ns = loop_now_ns(fs->loop);
     i->follows = follows;
     ino_unlink(t, i);
     heir = ino_get(t, i->view, INO_FILE, ino_key(i));
@@ -307,6 +308,8 @@ static void unname(struct fs *fs, struct ino *i)
     struct ino *old;
 
     torn_note_removal(fs, i);
+    if (i->linked)
+        i->unnamed_ns = loop_now_ns(fs->loop);
     i->known = false;
     i->removed = true;
     ino_unlink(&fs->table, i);

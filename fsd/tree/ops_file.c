@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
+#include "common/clock.h"
 #include "common/mem.h"
 #include "fsd/access/caller.h"
 #include "fsd/cache/attr_state.h"
@@ -18,6 +19,7 @@
 #include "fsd/tree/closing.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/late_open.h"
+#include "fsd/tree/outdated_inode.h"
 #include "fsd/tree/sized_reply.h"
 #include "fsd/tree/page_cache.h"
 #include "fsd/tree/resolve.h"
@@ -105,7 +107,7 @@ static struct fh *fh_open(struct op *op)
     struct fs *fs = op->fs;
     struct opening *o = op->own;
     struct fuse_file_info *fi = &o->fi;
-    struct ino *i = op->ino, *seat = o->seat;
+    struct ino *i = op->ino, *seat = o->seat == i ? NULL : o->seat;
     struct fh *fh = mem_zero(sizeof *fh);
 
     fh->ops = &tree_fh_ops;
@@ -207,6 +209,34 @@ static void reply_create(struct op *op, struct opening *o)
     op_end(op);
 }
 
+static void reply_open(struct op *op);
+
+static void reply_open_again(struct op *op)
+{
+    if (op->ino->value && !torn_is(op->fs, op->ino))
+        reply_open(op);
+    else
+        op_open(op, false);
+}
+
+/* Moves a reader's open back to the kernel's inode, if that can take the new revision. Returns true if the open has to wait for that. */
+static bool waits_for_seat(struct op *op)
+{
+    struct opening *o = op->own;
+    enum inode_renewal renewal;
+
+    if (!o->seat || o->seat == op->ino || opening_changes(o->fi.flags))
+        return false;
+    if (!o->needed_rev)
+        o->needed_rev = op->ino->mod_rev;
+    renewal = outdated_inode_renew(op, o->seat, o->needed_rev);
+    if (renewal == RENEWAL_DONE)
+        op_set_ino(op, o->seat);
+    if (renewal == RENEWAL_WAITS)
+        op_pause_until(op, loop_now_ns(op->fs->loop) + NS_PER_MS, reply_open_again);
+    return renewal == RENEWAL_WAITS;
+}
+
 static void reply_open(struct op *op)
 {
     struct fs *fs = op->fs;
@@ -224,6 +254,9 @@ static void reply_open(struct op *op)
         op_fail(op, EACCES);
         return;
     }
+    if (waits_for_seat(op))
+        return;
+    i = op->ino;
     if (!o->wants_handle && !(o->fi.flags & OPENED_BY_EXEC) && caller_has_lost_read_access(op, i, o->fi.flags)) {
         op_fail(op, EACCES);
         return;
@@ -279,7 +312,7 @@ static enum open_attempt classify_attempt(const struct op *op, bool writes)
 
     if (attempt != ATTEMPT_UNKNOWN || writes)
         return attempt;
-    if (i->id == rejected && op->rev && !((const struct opening *)op->own)->seat)
+    if (!((const struct opening *)op->own)->may_be_retry)
         return ATTEMPT_FIRST; /* it was waiting for the store when another caller was rejected */
     if (!i->view->local) /* every path walk there has read the store */
         return i->id > rejected ? ATTEMPT_OTHER_INODE : ATTEMPT_UNKNOWN;
@@ -506,10 +539,13 @@ static void open_if_permitted(struct op *op)
 
 void tree_open(struct op *op, const struct fuse_file_info *fi)
 {
+    struct opening *o = op_own(op, sizeof *o);
+
     op->may_be_open = true;
     meet(op->fs, op->ino);
     op_detect_lease_path(op);
-    *(struct opening *)op_own(op, sizeof(struct opening)) = (struct opening){.fi = *fi, .checked_ino = op->ino->id};
+    *o = (struct opening){.fi = *fi, .checked_ino = op->ino->id};
+    o->may_be_retry = open_retries_find(&op->fs->ops->retries, ino_key(op->ino), op_pid(op), op->begun_ns) != 0;
     open_if_permitted(op);
 }
 
