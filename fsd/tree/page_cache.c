@@ -100,10 +100,26 @@ static int64_t after_writer(const struct fh *fh, const struct fh *writer, int64_
     return writer->pages.is_blocked && writer->opened_ns <= fh->opened_ns ? now_ns + STARTING_NS : later_start(fh, writer, until_ns);
 }
 
+/* A retry cannot be diverted to a private inode, and ends an old pin. Returns until when it waits for the pin's new readers. */
+static int64_t after_pinned_readers(const struct fh *fh, int64_t until_ns)
+{
+    const struct fh *other;
+
+    if (fh->writable || !fh->pid || !ino_has_old_pin(fh->ino))
+        return until_ns;
+    TAILQ_FOREACH (other, &fh->ino->readers, link) {
+        if (other->pid == fh->pid || other->pages.is_blocked)
+            continue;
+        if (other->opened_ns + BLOCKED_NS_MAX > until_ns)
+            until_ns = other->opened_ns + BLOCKED_NS_MAX;
+    }
+    return until_ns;
+}
+
 int64_t page_cache_blocked_until(const struct fs *fs, const struct fh *fh)
 {
     const struct fh *other;
-    int64_t now = loop_now_ns(fs->loop), until_ns = shrinking_until(fh->ino, fh);
+    int64_t now = loop_now_ns(fs->loop), until_ns = after_pinned_readers(fh, shrinking_until(fh->ino, fh));
 
     if (until_ns <= now && fh->ino->is_shrinking && !state_is_invalidated(fs, fh->ino) && !fs->teller.blocked_ns)
         until_ns = now + NS_PER_MS; /* for the notices from before it began to shrink */
