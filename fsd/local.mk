@@ -79,7 +79,8 @@ libfsd_a_SOURCES = \
 	fsd/tree/commit_timer.c \
 	fsd/tree/commit_txn.c fsd/tree/commit_txn.h \
 	fsd/tree/known_name.c fsd/tree/known_name.h \
-	fsd/tree/late_open.c fsd/tree/outdated_inode.c fsd/tree/late_open.h fsd/tree/outdated_inode.h \
+	fsd/tree/late_open.c fsd/tree/late_open.h \
+	fsd/tree/outdated_inode.c fsd/tree/outdated_inode.h \
 	fsd/tree/sticky.c fsd/tree/sticky.h \
 	fsd/tree/won_name.c fsd/tree/won_name.h \
 	fsd/tree/list.c \

@@ -54,10 +54,18 @@ bool caller_may_open(struct op *op, struct ino *file, int flags)
     return modes_allow(&(struct modes){.bits = attr.st_mode, .uid = attr.st_uid, .gid = attr.st_gid}, &user, rights);
 }
 
+/* The kernel is made to ignore attributes that would change the size of pinned pages, unless the caller has no process ID. */
+static bool may_have_ignored_modes(const struct op *op, const struct ino *file)
+{
+    return op_pid(op) && file->modes_changed_ns && ino_has_old_pin(file);
+}
+
 static bool may_have_checked_old_modes(const struct op *op, const struct ino *file)
 {
     if (!file->modes_changed_ns)
         return false;
+    if (may_have_ignored_modes(op, file))
+        return true;
     return op->begun_ns - file->modes_changed_ns < OLD_MODES_NS || !state_is_invalidated(op->fs, file);
 }
 
@@ -68,6 +76,15 @@ bool caller_has_lost_read_access(struct op *op, struct ino *file, int flags)
     if ((flags & O_ACCMODE) == O_WRONLY || !may_have_checked_old_modes(op, file) || caller_may_open(op, file, O_RDONLY))
         return false;
     return !process_has_capability(op_pid(op), CAP_DAC_READ_SEARCH, owner) && !process_has_capability(op_pid(op), CAP_DAC_OVERRIDE, owner);
+}
+
+bool caller_has_lost_write_access(struct op *op, struct ino *file)
+{
+    uid_t owner = attr_uid(op->fs, attr_belong(file) ? &file->attributes : NULL);
+
+    if (!may_have_ignored_modes(op, file) || caller_may_open(op, file, O_WRONLY))
+        return false;
+    return !process_has_capability(op_pid(op), CAP_DAC_OVERRIDE, owner);
 }
 
 bool caller_is_bound_by_sticky_bit(struct op *op, struct ino *dir)

@@ -19,6 +19,8 @@ bool caller_may_open(struct op *op, struct ino *file, int flags);
  * the kernel may have checked the earlier ones.
  */
 bool caller_has_lost_read_access(struct op *op, struct ino *file, int flags);
+/* Returns whether the caller may not write a file whose new modes the kernel may have ignored (fsd/tree/watched_file.h). */
+bool caller_has_lost_write_access(struct op *op, struct ino *file);
 /* Returns whether the caller may remove only its own entries from `dir`, which may be NULL. */
 bool caller_is_bound_by_sticky_bit(struct op *op, struct ino *dir);
 /*

@@ -11,8 +11,9 @@
 struct page_pin {
     struct blob *value; /* counted */
     int64_t rev;
-    struct stat attr; /* at that revision */
-    bool has_moved;   /* it has shown an earlier revision too */
+    struct stat attr;     /* at that revision */
+    int64_t looked_up_ns; /* when the inode was last looked up; 0: not since it was pinned */
+    bool has_moved;       /* it has shown an earlier revision too */
 };
 
 static inline void page_pin_move(struct page_pin *pin, struct blob *value, int64_t rev)

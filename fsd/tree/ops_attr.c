@@ -5,6 +5,7 @@
 
 #include "common/clock.h"
 #include "common/limits.h"
+#include "fsd/access/caller.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/cached_value.h"
 #include "fsd/cache/readahead.h"
@@ -494,6 +495,8 @@ void tree_setattr(struct op *op, const struct stat *attr, int to_set, struct fh 
 
     if (!error && to_set & FUSE_SET_ATTR_SIZE)
         error = judge_size(op->ino, attr->st_size);
+    if (!error && to_set & FUSE_SET_ATTR_SIZE && !fh)
+        error = caller_has_lost_write_access(op, op->ino) ? EACCES : 0;
     if (error == EFBIG && fh)
         fh->failed = EFBIG;
     if (error)

@@ -261,6 +261,10 @@ static void reply_open(struct op *op)
         op_fail(op, EACCES);
         return;
     }
+    if (!o->wants_handle && opening_changes(o->fi.flags) && caller_has_lost_write_access(op, i)) {
+        op_fail(op, EACCES);
+        return;
+    }
     fh = fh_open(op);
     fh->creates = o->wants_handle;
     if (o->wants_handle)

@@ -34,6 +34,8 @@ struct ino *watched_file_look_up(struct op *op, struct ino *i)
 
     if (!watched_file_is(fs, i) || !op_pid(op))
         return i;
+    if (i->pin)
+        i->pin->looked_up_ns = loop_now_ns(fs->loop);
     TAILQ_FOREACH (fh, &i->readers, link)
         fh->pages.has_looked_up |= fh->pid == op_pid(op);
     if (op->is_counted || !i->linked || !i->mod_rev || !i->value || attr_is_link(i) ||
@@ -118,6 +120,28 @@ static bool has_same_permissions(const struct stat *a, const struct stat *b)
     return a->st_mode == b->st_mode && a->st_uid == b->st_uid && a->st_gid == b->st_gid;
 }
 
+static bool has_page_readers(const struct ino *i)
+{
+    const struct fh *fh;
+
+    TAILQ_FOREACH (fh, &i->readers, link)
+        if (fh->pages.has_read_pages || !fh->begun)
+            return true;
+    return false;
+}
+
+/* The reply to a lookup has the new modes with the pinned size, and every path walk to an old pin has one. A bind mount has none. */
+static bool must_store_modes(const struct op *op, const struct stat *attr)
+{
+    const struct ino *i = op->ino;
+
+    if (!op->fs->options.kernel_checks || has_same_permissions(attr, &i->pin->attr))
+        return false;
+    if (!op_pid(op) || !has_page_readers(i))
+        return true;
+    return i->pin->looked_up_ns < i->modes_changed_ns && op->begun_ns - i->modes_changed_ns > FRESH_NS;
+}
+
 bool watched_file_keeps_pin(struct op *op, const struct stat *attr)
 {
     struct ino *i = op->ino;
@@ -131,8 +155,7 @@ bool watched_file_keeps_pin(struct op *op, const struct stat *attr)
         i->pin->attr = *attr;
         return false;
     }
-    if (!op->fh && (!fh || (fh->begun && !fh->pages.has_read_pages && is_needed_by_others(op))) &&
-        (!op->fs->options.kernel_checks || has_same_permissions(attr, &i->pin->attr))) {
+    if (!op->fh && (!fh || (fh->begun && !fh->pages.has_read_pages && is_needed_by_others(op))) && !must_store_modes(op, attr)) {
         tell_attr_now(&op->fs->teller, i); /* the kernel passes an overtaken reply to its caller, but does not store it */
         return true;
     }

@@ -67,8 +67,7 @@ def draw_habits(generator, options, is_apart):
     """Leaves out the combinations for which READING in raftfs(8) allows two revisions in one set of pages."""
     habits = ["list", "stat", "read", "hold", "map", "splice"]
     if "inotify" in options:
-        shares_pages = is_apart or {"allow_other", "default_permissions"} & set(options)
-        excluded = ["map", "splice"] if generator.random() < 0.5 or shares_pages else ["hold"]
+        excluded = ["map", "splice"] if generator.random() < 0.5 or is_apart else ["hold"]
         habits = [habit for habit in habits if habit not in excluded]
     if "allow_other" in options:
         habits.append("stranger")

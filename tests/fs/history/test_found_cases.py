@@ -192,9 +192,10 @@ def test_a_late_inotify_event_removes_no_newer_directory(proxy, mount_on, other,
         assert os.listdir(directory) == ["f"]
 
 
-def test_a_new_mode_changes_no_mapping_with_inotify(alone, mount_on, other):
+@pytest.mark.parametrize("options", ["inotify", "inotify,default_permissions"])
+def test_a_new_mode_changes_no_mapping_with_inotify(alone, mount_on, other, options):
     write(other.at("f"), old := b"old content, which is longer")
-    mount = mount_on(alone, "inotify")
+    mount = mount_on(alone, options)
     with open(mount.at("f"), "rb") as file, mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as mapping:
         sh("echo 'echo new' >f; chmod 700 f", cwd=other.path)
         mount.wait_idle()
