@@ -174,6 +174,8 @@ static void reply_attr(struct op *op, bool keep)
     state_fill_newest_attr(op->fs, op->ino, &a);
     if (op->ino->pin && (!keep || watched_file_reports_pin(op))) {
         state_fill_attr(op->fs, op->ino, &a);
+        if (keep && !op->fh)
+            watched_file_fill_pinned_modes(op, &a);
         page_cache_note_size(op, (uint64_t)a.st_size);
     } else if (op->ino->kind == INO_FILE) {
         a.st_size = (off_t)(op->ino->view->shows_tree ? visible_size(op) : generated_size(op));

@@ -32,7 +32,9 @@ struct ino *watched_file_look_up(struct op *op, struct ino *i)
     struct fs *fs = op->fs;
     struct fh *fh;
 
-    if (!watched_file_is(fs, i) || !op_pid(op))
+    if (!watched_file_is(fs, i))
+        return i;
+    if (!op_pid(op) && i->view->local) /* there, the stat of another unknown caller may get the pinned revision */
         return i;
     if (i->pin)
         i->pin->looked_up_ns = loop_now_ns(fs->loop);
@@ -118,6 +120,18 @@ bool watched_file_reports_pin(struct op *op)
 static bool has_same_permissions(const struct stat *a, const struct stat *b)
 {
     return a->st_mode == b->st_mode && a->st_uid == b->st_uid && a->st_gid == b->st_gid;
+}
+
+void watched_file_fill_pinned_modes(struct op *op, struct stat *attr)
+{
+    const struct stat *pinned = &op->ino->pin->attr;
+
+    if (has_same_permissions(attr, pinned))
+        return;
+    attr->st_mode = pinned->st_mode;
+    attr->st_uid = pinned->st_uid;
+    attr->st_gid = pinned->st_gid;
+    tell_attr_now(&op->fs->teller, op->ino); /* the kernel must not check other callers against them */
 }
 
 static bool has_page_readers(const struct ino *i)

@@ -29,6 +29,8 @@ void watched_file_close(struct fs *fs, struct ino *i);
 
 /* Returns whether a getattr has to report the pinned revision, because it is the fstat(2) of a reader that is about to start. */
 bool watched_file_reports_pin(struct op *op);
+/* Gives the reply to such an fstat(2) the mode and the owner of the pinned revision. */
+void watched_file_fill_pinned_modes(struct op *op, struct stat *attr);
 /* Call it before any other reply to a getattr. Moves the pin to the reported revision, or returns true: the kernel ignores the reply. */
 bool watched_file_keeps_pin(struct op *op, const struct stat *attr);
 /* Gives the pinned revision to a handle that starts to read the pages. */

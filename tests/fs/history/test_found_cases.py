@@ -15,6 +15,7 @@ import pytest
 import servers
 from conftest import ETCD, Keys, read, sh, wait_until, write
 from file_calls import exchange
+from history_readers import opened
 
 UNAVAILABLE = 14  # a gRPC code
 
@@ -278,3 +279,14 @@ def test_a_removed_file_has_no_new_size_with_an_old_mode(alone, mount_on, other)
         sh("chmod 600 f; printf 2 >>f; rm f", cwd=other.path)
         mount.wait_idle()
         assert size_and_mode(file.fileno()) == (2, 0o600)
+
+
+def test_a_new_reader_gets_the_mode_of_its_size_with_inotify(raftd, mount_on, tmp_path, clock):
+    with servers.Node(raftd, tmp_path) as node:
+        mount, other = mount_on(node, "inotify", clock=clock), mount_on(node)
+        write(other.at("f"), b"1")
+        mount.wait_idle()
+        with clock.slowed(), opened(mount.at("f")) as fd:
+            sh("printf secret >f; chmod 600 f", cwd=other.path)
+            wait_until("the events have arrived", lambda: "watch" not in mount.pending())
+            assert size_and_mode(fd) in ((1, 0o644), (6, 0o644), (6, 0o600))
