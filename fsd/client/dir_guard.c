@@ -2,6 +2,7 @@
 #include "fsd/client/dir_guard.h"
 
 #include "common/cleanup.h"
+#include "fsd/client/store.h"
 
 static bool needs_guard(const struct op *op, const struct ino *dir)
 {
@@ -60,6 +61,19 @@ static bool has_key_below(const Etcdserverpb__TxnResponse *r, struct slice prefi
     return false;
 }
 
+/* The kernel's one retry must not get the same directories from the cache, although the watch has yet to report the change. */
+static void distrust_path(struct fs *fs, const struct ino *dir, int64_t rev)
+{
+    struct slice root = buf_slice(&fs->root);
+
+    for (struct slice prefix = ino_key(dir); prefix.len > root.len; prefix = ns_parent(prefix, root)) {
+        struct ino *i = ino_find(&fs->table, dir->view, INO_DIR, prefix);
+        heard_note(&fs->store->heard, prefix, rev);
+        if (i)
+            i->known = false;
+    }
+}
+
 enum status dir_guard_check(struct op *op, Etcdserverpb__TxnResponse *r)
 {
     const struct op_guard *g = &op->call.guard;
@@ -69,8 +83,10 @@ enum status dir_guard_check(struct op *op, Etcdserverpb__TxnResponse *r)
         return ST_BAD_MESSAGE;
     for (unsigned n = 0; n < g->count; n++) {
         struct dir_keys now = keys_in(g, n, r, r->n_responses);
-        if (!has_written && dir_identity_differs(&g->dirs[n]->identity, &now))
+        if (!has_written && dir_identity_differs(&g->dirs[n]->identity, &now)) {
+            distrust_path(op->fs, g->dirs[n], now.rev);
             return now.stamp_rev || has_key_below(r, ino_key(g->dirs[n])) ? ST_STALE : ST_NOT_FOUND;
+        }
         dir_identity_update(&g->dirs[n]->identity, &now);
     }
     r->n_responses -= (size_t)DIR_GUARD_RANGES * g->count;

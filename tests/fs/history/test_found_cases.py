@@ -290,3 +290,13 @@ def test_a_new_reader_gets_the_mode_of_its_size_with_inotify(raftd, mount_on, tm
             sh("printf secret >f; chmod 600 f", cwd=other.path)
             wait_until("the events have arrived", lambda: "watch" not in mount.pending())
             assert size_and_mode(fd) in ((1, 0o644), (6, 0o644), (6, 0o600))
+
+
+def test_a_path_through_a_replaced_directory_works_before_its_event(proxy, mount_on, other):
+    sh("mkdir -p a/s b/s; echo 1 >a/s/f; echo 2 >b/s/f", cwd=other.path)
+    mount = mount_on(proxy)
+    mount.wait_idle()
+    sh("ls -l . a", cwd=mount.path)
+    with proxy.without_watch():
+        exchange(other, "a", "b")
+        assert read(mount.at("a/s/f")) == b"2\n"
