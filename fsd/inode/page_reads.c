@@ -10,7 +10,7 @@ bool page_reads_admit(struct page_reads *p, const struct page_read_case *c)
 
     if (c->is_stream)
         return false;
-    if (p->is_trusted || c->is_exact || is_fault) {
+    if (p->is_trusted || c->is_exact || (is_fault && !c->may_be_cut)) {
         p->is_trusted = true; /* a refusal in the middle of a file would make some programs fail */
         return true;
     }

@@ -29,6 +29,7 @@ static void take_revision(struct fs *fs, struct ino *outdated, const struct ino 
     outdated->modes_changed_ns = loop_now_ns(fs->loop);
     outdated->known = outdated->stays_torn = false;
     outdated->page_rev = 0;
+    outdated->grown = 0; /* the open drops the pages */
     tell_attr_now(&fs->teller, outdated);
 }
 
