@@ -77,8 +77,8 @@ struct opening {
     int64_t marker_rev;   /* when creating %empty: the create revision of the directory marker that becomes the file, or 0 */
     uint64_t marker_id;   /* the ID that this file gets (attributes.h) */
     struct ino *seat;     /* the kernel's inode if the name leads to another one by now; held; may be NULL */
-    bool may_be_retry;  /* an open of the key by this process ID had got ESTALE when the request arrived */
-    int64_t needed_rev; /* with a seat: the file's revision when the open was first ready to reply */
+    bool may_be_retry;    /* an open of the key by this process ID had got ESTALE when the request arrived */
+    int64_t needed_rev;   /* with a seat: the file's revision when the open was first ready to reply */
 };
 
 /* Returns whether an open with these flags can change the file. O_RDONLY | O_TRUNC does. */

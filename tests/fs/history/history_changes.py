@@ -160,6 +160,14 @@ class Changes:
     def put(self, _, path):
         self._cluster[0].call(kv.PUT, kv.put_message(PREFIX + path, self._data()))
 
+    def put_twice(self, _, path):
+        """Shrinks and extends the file without a pause."""
+        parts = [(self._line(), self._data(self._random.choice([50, 5000]))) for _ in range(5)]
+        with self._cluster[0].channel() as channel:
+            for start, rest in parts:
+                kv.put(channel, PREFIX + path, start)
+                kv.put(channel, PREFIX + path, start + rest)
+
     def delete(self, _, path):
         self._cluster[0].call(kv.DELETE, h2c.field(1, PREFIX + path))
 

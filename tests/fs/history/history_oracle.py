@@ -59,7 +59,7 @@ class History:
         self._prefix, self._owner = prefix, owner
         self._keys = {}
         self._children = collections.defaultdict(collections.Counter)  # by directory: the number of keys at or below each name
-        self._replaced = {}  # by path: the last revision at which a file or directory lost that name
+        self._replaced = {}  # by path: the last revision at which a directory lost that name
         self._versions = {"": [(0, self._describe(""))]}  # by path: (first revision, facts)
 
     def apply(self, revision, events):
@@ -71,7 +71,7 @@ class History:
             changed.update(self._store(key, stored))
         for path in changed:
             versions, facts = self._versions_of(path), self._describe(path)
-            if versions[-1][1]["kind"] != ABSENT and any(facts.get(name) != versions[-1][1][name] for name in ("kind", "identity")):
+            if versions[-1][1]["kind"] == DIRECTORY and any(facts.get(name) != versions[-1][1][name] for name in ("kind", "identity")):
                 self._replaced[path] = revision
             if facts != versions[-1][1]:
                 self._versions[path] = [*versions, (revision, facts)]
@@ -83,9 +83,9 @@ class History:
     def newest(self, path):
         return self._versions_of(path)[-1][1]
 
-    def was_replaced(self, path, floor):
-        """Returns whether the file or a directory above it was removed, moved or replaced after that revision."""
-        return bool(path) and (self._replaced.get(path, 0) > floor or self.was_replaced(path.rpartition("/")[0], floor))
+    def has_lost_directory(self, path, floor):
+        """Returns whether a directory at or above the path was removed, moved or replaced after that revision."""
+        return bool(path) and (self._replaced.get(path, 0) > floor or self.has_lost_directory(path.rpartition("/")[0], floor))
 
     def objection(self, answer):
         """Returns why the answer is wrong, or None."""

@@ -25,6 +25,8 @@ STRANGER = 65534  # owns no file, and is in no file's group
 CHUNK_BYTES = 1 << 21
 HELD_FILES = 3
 PAUSES_SECONDS = 0, 0, 0.001, 0.01
+BURST_PAUSES_SECONDS = 0, 0, 0, 0.001
+BURST_HABITS = {"list": "read", "check": "read"}  # what these readers do while there is only one file
 KINDS = {stat.S_IFREG: FILE, stat.S_IFLNK: LINK, stat.S_IFDIR: DIRECTORY}
 FACTS_OF_ERRORS = {
     errno.ENOENT: {"kind": ABSENT},
@@ -132,8 +134,11 @@ class Reader:
         """Returns the answers of one round."""
         self._plan, self._answers = plan, []
         self._random = random.Random(f"{plan['seed']} {self._habit} {self._view}")
-        while not stop.wait(self._random.choice(PAUSES_SECONDS)):
-            getattr(self, f"_{self._habit}")(self._random.choice(plan["files"]))
+        habit, pauses = self._habit, PAUSES_SECONDS
+        if len(plan["files"]) == 1:
+            habit, pauses = BURST_HABITS.get(habit, habit), BURST_PAUSES_SECONDS
+        while not stop.wait(self._random.choice(pauses)):
+            getattr(self, f"_{habit}")(self._random.choice(plan["files"]))
         return self._answers
 
     def close_files(self, keep=0):

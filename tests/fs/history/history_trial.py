@@ -21,7 +21,8 @@ import kv
 import mounts
 import relays
 import servers
-from history_changes import DIRECTORIES, FILES, PREFIX, Changes
+from conftest import meanwhile
+from history_changes import DIRECTORIES, FILES, NAMES, PREFIX, Changes
 from history_oracle import ABSENT, DIRECTORY, FILE, LINK, Answer, History, Key
 from history_readers import LINEARIZABLE, PLAIN, Readers, facts_of
 from tolerances import Tolerance
@@ -29,13 +30,15 @@ from waiting import PATIENCE_SECONDS, wait_until
 
 STEPS = 60  # of a round
 HOT_FILES = 3  # get half of a round's changes and calls
+BURST_STEPS = 60  # of the last round, which changes and reads one file
+BUSY_NAMES = 16
 FAULT_CHANCE = 0.12  # of each step
 CONVERGENCE_SECONDS = 30  # of an idle mount; the kernel remembers an absent name for 5 s
 SHOWN_OBJECTIONS = 2  # of each kind
 INIT_OPTIONS = ["_netdev", "nofail", "allow_other", "wait=86400"]  # of raftctl init, without TLS
 IS_ROOT = os.geteuid() == 0
 EMPTY_LISTING = Tolerance("history: a directory that is removed after its open lists nothing, as on a disk")
-STALE_NAME = Tolerance("history: a call fails with ESTALE while its file or a directory above it is replaced")
+STALE_NAME = Tolerance("history: a call below .linearizable/ fails with ESTALE while a directory of its path is replaced")
 
 
 class FaultyLink(relays.Relay):
@@ -100,7 +103,9 @@ class Trial(contextlib.ExitStack):
         self._start()
         for number in range(rounds):
             print(f"round {number}")
-            if number % 3 == 2:
+            if number == rounds - 1:
+                self._read_during_burst()
+            elif number % 3 == 2:
                 self._write_everywhere()
             else:
                 self._read_during_changes()
@@ -218,11 +223,23 @@ class Trial(contextlib.ExitStack):
         self._record_history()
         self._judge(observer.name, [answer])
 
+    @contextlib.contextmanager
+    def _delayed_invalidations(self, observer):
+        """Each invalidation of a name waits for a slow lookup, which holds the lock of its directory."""
+        names = map(observer.mount.at("absent{}").format, itertools.count(self._random.getrandbits(32)))
+        puts = [kv.put_message(f"{PREFIX}busy{n}", b"") for n in range(BUSY_NAMES)]
+        with meanwhile(lambda: os.path.exists(next(names))), meanwhile(lambda: os.path.exists(next(names))):
+            with contextlib.suppress(h2c.CallFailed):
+                self._cluster[0].call(kv.TXN, b"".join(h2c.field(2, h2c.field(2, put)) for put in puts))
+                self._cluster[0].call(kv.DELETE, h2c.field(1, f"{PREFIX}busy") + h2c.field(2, f"{PREFIX}busz"))
+            yield
+
     def _append_to_open_file(self, observer, path):
         with contextlib.ExitStack() as stack:
             with contextlib.suppress(OSError):
                 calls.read_all(stack.enter_context(calls.opened(observer.mount.linearizable(path))))
-            observer.link.delay_seconds = 0.02  # the event arrives together with the response to the stat
+            observer.link.delay_seconds = 0.02
+            stack.enter_context(self._delayed_invalidations(observer))
             self._change(self._changes.append, self._writer, path)
             self._probe(observer, path)
         observer.link.heal()
@@ -243,20 +260,35 @@ class Trial(contextlib.ExitStack):
     def _draw_files(self):
         return FILES + self._random.sample(FILES, HOT_FILES) * (len(FILES) // HOT_FILES)
 
-    def _read_during_changes(self):
-        files = self._draw_files()
-        active = [observer for observer in self._observers if self._random.random() < 0.75]  # nothing repairs the caches of an idle mount
+    @contextlib.contextmanager
+    def _reading(self, active, files):
+        """Runs the readers of these observers during the block, and then judges their answers."""
         for observer in active:
             observer.readers.start(self._random.random(), self._history.revision, files, DIRECTORIES)
-        for _ in range(STEPS):
-            self._inject_fault()
-            self._change(self._changes.draw(), self._writer, self._random.choice(files))
-            time.sleep(self._random.choice([0, 0, 0.005, 0.03]))  # varies how much the readers cache between two changes
+        yield
         self._heal()
         answers = [observer.readers.stop() for observer in active]
         self._record_history()
         for observer, own in zip(active, answers, strict=True):
             self._judge(observer.name, own)
+
+    def _read_during_burst(self):
+        """A race between a reader and the kernel's size needs a change within microseconds of an open."""
+        path, changes = self._random.choice(NAMES), self._changes
+        for observer in self._observers[1:]:
+            self._change(changes.replace, self._writer, path)
+            with self._reading([observer], [path]):
+                for _ in range(BURST_STEPS):
+                    self._change(self._random.choice([changes.rewrite_in_parts, changes.append, changes.put_twice]), self._writer, path)
+
+    def _read_during_changes(self):
+        files = self._draw_files()
+        active = [observer for observer in self._observers if self._random.random() < 0.75]  # nothing repairs the caches of an idle mount
+        with self._reading(active, files):
+            for _ in range(STEPS):
+                self._inject_fault()
+                self._change(self._changes.draw(), self._writer, self._random.choice(files))
+                time.sleep(self._random.choice([0, 0, 0.005, 0.03]))  # varies how much the readers cache between two changes
         for observer in self._observers[1:]:
             for path in self._random.sample(FILES, 2):
                 self._append_to_open_file(observer, path)
@@ -279,7 +311,9 @@ class Trial(contextlib.ExitStack):
     def _is_tolerated(self, answer):
         if answer.facts == {"names": ()}:
             return EMPTY_LISTING.accepts(not self._history.objection(answer._replace(facts={"kind": ABSENT})))
-        return STALE_NAME.accepts(answer.facts == {"error": "ESTALE"} and self._history.was_replaced(answer.path, answer.floor))
+        if answer.facts != {"error": "ESTALE"} or not answer.call.startswith(LINEARIZABLE):
+            return False
+        return STALE_NAME.accepts(self._history.has_lost_directory(answer.path, answer.floor))
 
     def _judge(self, name, answers):
         self.judged += len(answers)

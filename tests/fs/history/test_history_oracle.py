@@ -77,4 +77,4 @@ def test_attributes_stay_with_their_file():
 
 def test_a_write_replaces_nothing():
     history = history_of([("/t/d/", b""), ("/t/f", b"1")], [("/t/f", b"2"), ("/t/d/", None), ("/t/d/", b"")])
-    assert [history.was_replaced(*case) for case in (("f", 2), ("d/g", 2), ("d/g", 3))] == [False, True, False]
+    assert [history.has_lost_directory(*case) for case in (("f", 2), ("d/g", 2), ("d/g", 3))] == [False, True, False]

@@ -6,15 +6,15 @@ RAFTFS_SEED=N runs one seed, and RAFTFS_ROUNDS=COUNT that many. Every fifth seed
 
 import programs
 import pytest
+import tiers
 from conftest import ETCD
 from history_trial import Trial
 from random_calls import seeds
 
-ROUNDS = 4
+ROUNDS = 5
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("seed", seeds(15))
+@pytest.mark.parametrize("seed", seeds(tiers.size(4, 15)))
 def test_a_mount_shows_only_what_was_written(raftd, raftfs, tmp_path, seed):
     with Trial(seed, raftd if seed % 5 else programs.peer(ETCD), raftfs, tmp_path) as trial:
         try:
