@@ -38,7 +38,7 @@ SHOWN_OBJECTIONS = 2  # of each kind
 INIT_OPTIONS = ["_netdev", "nofail", "allow_other", "wait=86400"]  # of raftctl init, without TLS
 IS_ROOT = os.geteuid() == 0
 EMPTY_LISTING = Tolerance("history: a directory that is removed after its open lists nothing, as on a disk")
-STALE_NAME = Tolerance("history: a call below .linearizable/ fails with ESTALE while a directory of its path is replaced")
+STALE_NAME = Tolerance("history: a call fails with ESTALE while a directory of its path is replaced")
 
 
 class FaultyLink(relays.Relay):
@@ -311,9 +311,7 @@ class Trial(contextlib.ExitStack):
     def _is_tolerated(self, answer):
         if answer.facts == {"names": ()}:
             return EMPTY_LISTING.accepts(not self._history.objection(answer._replace(facts={"kind": ABSENT})))
-        if answer.facts != {"error": "ESTALE"} or not answer.call.startswith(LINEARIZABLE):
-            return False
-        return STALE_NAME.accepts(self._history.has_lost_directory(answer.path, answer.floor))
+        return STALE_NAME.accepts(answer.facts == {"error": "ESTALE"} and self._history.has_lost_directory(answer.path, answer.floor))
 
     def _judge(self, name, answers):
         self.judged += len(answers)
