@@ -32,6 +32,7 @@ libmvcc_a_SOURCES = \
 	mvcc/segment/writer.c \
 	mvcc/store/hash.c \
 	mvcc/store/internal.h \
+	mvcc/store/lookahead.c mvcc/store/lookahead.h \
 	mvcc/store/prefetch.c mvcc/store/prefetch.h \
 	mvcc/store/read.c \
 	mvcc/store/scrub.c mvcc/store/scrub.h \
@@ -77,6 +78,11 @@ check_PROGRAMS += test_catch_up
 TESTS += test_catch_up
 test_catch_up_SOURCES = tests/unit/mvcc/test_catch_up.c $(mvcc_fixture_sources)
 test_catch_up_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_lookahead
+TESTS += test_lookahead
+test_lookahead_SOURCES = tests/unit/mvcc/test_lookahead.c $(mvcc_fixture_sources)
+test_lookahead_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_index
 TESTS += test_index

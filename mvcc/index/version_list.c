@@ -198,6 +198,17 @@ bool version_list_at(const struct version_list *h, const struct version *newest,
     return is_found;
 }
 
+int64_t version_list_after(const struct version_list *h, const struct version *newest, int64_t rev)
+{
+    const struct chunk *c = find_chunk(closed_of(h), rev);
+    struct walk w = c ? walk_chunk(c) : walk_open(h, newest);
+    int64_t after = w.at.main;
+
+    while (step(&w) && w.at.main > rev)
+        after = w.at.main;
+    return after;
+}
+
 /* ---- pushing ---- */
 
 /* Rounds the size up to 16n + 8 bytes, which glibc's malloc serves without padding. */

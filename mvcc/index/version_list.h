@@ -33,6 +33,8 @@ struct generation version_list_generation(const struct version_list *h, int64_t 
 /* Finds the version at rev, which must be before the newest one, and its generation then. Returns false if there is none. */
 bool version_list_at(const struct version_list *h, const struct version *newest, int64_t rev, struct version *ret_version,
                      struct generation *ret_generation);
+/* Returns the revision of the first version after rev, which must be before the newest one. */
+int64_t version_list_after(const struct version_list *h, const struct version *newest, int64_t rev);
 
 /* Called for each version that is dropped. */
 typedef void (*version_list_forget_fn)(void *arg, int64_t main, int64_t sub);

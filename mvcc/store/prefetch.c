@@ -118,13 +118,13 @@ struct mvcc_prefetch *mvcc_prefetch_add(struct mvcc_prefetch *f, struct mvcc *s,
     return mvcc_prefetch_add_counting(f, s, query, &keys_seen);
 }
 
-struct mvcc_prefetch *mvcc_prefetch_add_history(struct mvcc_prefetch *f, struct mvcc *s, struct mvcc_position from, mvcc_rev to,
+struct mvcc_prefetch *mvcc_prefetch_add_history(struct mvcc_prefetch *f, struct mvcc *s, const struct mvcc_position *starts, size_t count,
                                                 uint64_t bytes_max)
 {
     struct collector a = {s, f, true};
 
-    for (; from.main <= to && (!a.fetch || a.fetch->count < HISTORY_TARGETS_MAX); from = (struct mvcc_position){from.main + 1, 0})
-        add_target(&a, from);
+    for (size_t i = 0; i < count && mvcc_prefetch_records(a.fetch) < HISTORY_TARGETS_MAX; i++)
+        add_target(&a, starts[i]);
     return add_query(a.fetch, (struct query){.values = true, .whole_revisions = true, .bytes_left = bytes_max});
 }
 

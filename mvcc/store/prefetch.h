@@ -25,8 +25,8 @@ struct mvcc_prefetch *mvcc_prefetch_add(struct mvcc_prefetch *f, struct mvcc *s,
 /* Works like mvcc_prefetch_add, and adds the number of index keys visited to *keys_seen. */
 struct mvcc_prefetch *mvcc_prefetch_add_counting(struct mvcc_prefetch *f, struct mvcc *s, const struct mvcc_query *query,
                                                  int64_t *keys_seen);
-/* Adds all records from position `from` through revision `to`. */
-struct mvcc_prefetch *mvcc_prefetch_add_history(struct mvcc_prefetch *f, struct mvcc *s, struct mvcc_position from, mvcc_rev to,
+/* Adds the records from each position to the end of its revision. */
+struct mvcc_prefetch *mvcc_prefetch_add_history(struct mvcc_prefetch *f, struct mvcc *s, const struct mvcc_position *starts, size_t count,
                                                 uint64_t bytes_max);
 /* Return the number of records in the list, and its memory in bytes. Both accept NULL. */
 size_t mvcc_prefetch_records(const struct mvcc_prefetch *f);

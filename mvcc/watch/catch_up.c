@@ -1,14 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Catch-up: unsynced watchers read history in bounded batches. Watchers at nearby revisions share a batch. */
+/*
+ * Catch-up: unsynced watchers read history in bounded batches. Watchers at nearby revisions share a batch. A batch skips the revisions that
+ * the lookaheads of all its members rule out. It never waits for a lookahead, so a span with many keys is not delayed by its search.
+ */
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "common/mem.h"
 #include "mvcc/record/record.h"
 #include "mvcc/watch/hub.h"
 
 #define FIRST_CHANGE 2 /* revision 1 is the empty store */
+
+#define LOOKAHEADS_MAX 256        /* in a hub; each usually takes 2 KiB */
+#define LOOKAHEAD_MEMBERS_MAX 16  /* a larger batch reads every revision once, which is cheaper than a search for each member */
+#define LOOKAHEAD_BACKLOG_MIN 16  /* revisions */
+#define SEARCH_BUDGET_PER_EVENT 8 /* see lookahead_search */
+#define BUSY_DIVISOR 2            /* a watcher is busy if more than this fraction of its last batch was watched */
 
 /* A paused watcher still receives the rest of its current revision, unless it allows revisions to be split. */
 static bool is_blocked(const struct watcher *w)
@@ -35,6 +45,7 @@ struct batch {
     unsigned max_events, left;
     unsigned visits;     /* members examined, summed over all events */
     uint64_t bytes_left; /* delivery budget */
+    bool is_over;
     size_t count;
     struct member members[];
 };
@@ -135,13 +146,50 @@ static bool charge_event(struct batch *c, const struct member *r, const struct m
 static bool batch_advance(struct batch *c, const struct mvcc_event *e)
 {
     unsigned spare = e->is_last ? c->max_events / 4 : 0;
+    bool has_receiver, has_budget;
 
     c->at = position_after(e);
     c->left = left_after(c->left, e->kv.value.len);
-    if (!c->unpaused && !position_is_before(c->at, c->end))
-        return false;
-    return c->left > spare && c->bytes_left > (uint64_t)spare * EVENT_BYTES &&
-           c->visits < (e->is_last ? DELIVERIES_MAX / 4 * 3 : DELIVERIES_MAX);
+    has_receiver = c->unpaused || position_is_before(c->at, c->end);
+    has_budget = c->left > spare && c->bytes_left > (uint64_t)spare * EVENT_BYTES &&
+                 c->visits < (e->is_last ? DELIVERIES_MAX / 4 * 3 : DELIVERIES_MAX);
+    c->is_over = !has_receiver || !has_budget;
+    return !c->is_over;
+}
+
+/* Returns the first position from `at` on that may have a change for a member. */
+static struct mvcc_position batch_skip(const struct batch *c, struct mvcc_position at)
+{
+    mvcc_rev first = INT64_MAX;
+
+    if (at.sub || c->count > LOOKAHEAD_MEMBERS_MAX)
+        return at;
+    for (size_t i = 0; i < c->count && first > at.main; i++) {
+        const struct lookahead *l = c->members[i].watcher->lookahead;
+        mvcc_rev next = l ? lookahead_next(l, at.main) : at.main;
+        if (next < first)
+            first = next;
+    }
+    return (struct mvcc_position){first, 0};
+}
+
+static bool is_compacted(const struct watch_hub *hub, struct mvcc_position at)
+{
+    return mvcc_history_from(hub->store, at.main, at.sub, 0, NULL, NULL) == ST_COMPACTED; /* a range that ends at 0 reads nothing */
+}
+
+/* Reads the changes of the batch. event_fn must return the result of batch_advance. */
+static enum status batch_read(const struct watch_hub *hub, struct batch *c, mvcc_event_fn event_fn, void *arg)
+{
+    if (is_compacted(hub, c->at))
+        return ST_COMPACTED;
+    while (!c->is_over) {
+        c->at = batch_skip(c, c->at);
+        if (c->at.main > hub->published)
+            break;
+        RETURN_IF_ERROR(mvcc_history_from(hub->store, c->at.main, c->at.sub, c->at.main, event_fn, arg));
+    }
+    return ST_OK;
 }
 
 struct delivery {
@@ -179,6 +227,12 @@ static bool on_history(const struct mvcc_event *e, void *arg)
     return batch_advance(x.batch, e);
 }
 
+/* A paused watcher can stay paused for ever, and must not keep a lookahead from the others. */
+static bool has_useful_lookahead(const struct watcher *w)
+{
+    return w->lookahead && !w->paused && w->next <= lookahead_horizon(w->lookahead);
+}
+
 /* Stores the watcher's progress. It becomes synced or moves to the end of the queue; if the batch did not reach it, it stays in place. */
 static void finish_member(struct watch_hub *hub, const struct batch *c, const struct member *r)
 {
@@ -191,6 +245,9 @@ static void finish_member(struct watch_hub *hub, const struct batch *c, const st
     } else if (r->from.main <= hub->published) {
         return;
     }
+    w->is_busy = c->visits > c->max_events / BUSY_DIVISOR;
+    if (!has_useful_lookahead(w))
+        hub_drop_lookahead(hub, w);
     TAILQ_REMOVE(&hub->behind, w, link);
     if (position_of(w).main > hub->published && !w->paused)
         hub_enter_synced(hub, w);
@@ -200,7 +257,7 @@ static void finish_member(struct watch_hub *hub, const struct batch *c, const st
 
 static void cancel_if_compacted(struct watch_hub *hub, const struct member *r)
 {
-    if (mvcc_history_from(hub->store, r->from.main, r->from.sub, 0, NULL, NULL) != ST_COMPACTED) /* a range that ends at 0 reads nothing */
+    if (!is_compacted(hub, r->from))
         return;
     TAILQ_REMOVE(&hub->behind, r->watcher, link);
     TAILQ_INSERT_TAIL(&hub->gone, r->watcher, link);
@@ -225,7 +282,7 @@ enum status watch_catch_up(struct watch_hub *hub, unsigned max_events, bool *ret
     *ret_more = hub->part; /* while a revision is partly published, no watcher can become synced */
     if (!c)
         return ST_OK;
-    st = mvcc_history_from(hub->store, c->at.main, c->at.sub, hub->published, on_history, &(struct delivery){.hub = hub, .batch = c});
+    st = batch_read(hub, c, on_history, &(struct delivery){.hub = hub, .batch = c});
     for (size_t i = 0; i < c->count; i++) {
         if (st == ST_COMPACTED)
             cancel_if_compacted(hub, &c->members[i]);
@@ -238,19 +295,55 @@ enum status watch_catch_up(struct watch_hub *hub, unsigned max_events, bool *ret
     return st == ST_COMPACTED ? ST_OK : st;
 }
 
+/* ---- lookaheads ---- */
+
+static bool gains_from_lookahead(const struct watch_hub *hub, const struct watcher *w)
+{
+    if (w->wishes[WATCH_OWNED]) /* it also receives changes outside its span */
+        return false;
+    if (w->paused || w->is_busy)
+        return false;
+    return hub->published - w->next >= LOOKAHEAD_BACKLOG_MIN;
+}
+
+void watch_look_ahead(struct watch_hub *hub, unsigned max_events)
+{
+    CLEANUP(free_cleanup) struct batch *c = batch_new(hub, max_events);
+    int64_t budget = (int64_t)max_events * SEARCH_BUDGET_PER_EVENT;
+
+    if (!c || c->count > LOOKAHEAD_MEMBERS_MAX)
+        return;
+    for (size_t i = 0; i < c->count; i++) {
+        struct watcher *w = c->members[i].watcher;
+        if (!gains_from_lookahead(hub, w))
+            continue;
+        if (!w->lookahead && hub->lookahead_count < LOOKAHEADS_MAX) {
+            w->lookahead = lookahead_new(&w->span, position_of(w).main, hub->published);
+            hub->lookahead_count++;
+        }
+        if (w->lookahead)
+            lookahead_search(w->lookahead, hub->store, &budget);
+    }
+}
+
 /* ---- prefetching ---- */
 
 struct mvcc_prefetch *watch_foresee(const struct watch_hub *hub, unsigned max_events)
 {
-    struct batch *c = batch_new(hub, max_events);
-    struct mvcc_prefetch *f = NULL;
+    CLEANUP(free_cleanup) struct batch *c = batch_new(hub, max_events);
+    CLEANUP(free_cleanup) struct mvcc_position *starts = NULL;
+    struct mvcc_position at;
+    size_t count = 0;
 
-    if (c && c->at.main <= hub->published) {
-        mvcc_rev last = hub->published - c->at.main < max_events ? hub->published : c->at.main + max_events - 1;
-        f = mvcc_prefetch_add_history(NULL, hub->store, c->at, last, c->bytes_left);
+    if (!c)
+        return NULL;
+    starts = mem_alloc(max_events * sizeof *starts);
+    at = batch_skip(c, c->at);
+    while (count < max_events && at.main <= hub->published) {
+        starts[count++] = at;
+        at = batch_skip(c, (struct mvcc_position){at.main + 1, 0});
     }
-    free(c);
-    return f;
+    return mvcc_prefetch_add_history(NULL, hub->store, starts, count, c->bytes_left);
 }
 
 struct prefetch_plan {
@@ -287,7 +380,7 @@ struct mvcc_prefetch *watch_foresee_values(const struct watch_hub *hub, unsigned
     struct prefetch_plan x = {.hub = hub, .batch = c};
 
     if (c && (c->wishes[WATCH_PREVIOUS] || c->wishes[WATCH_WHOLE])) /* read errors are reported on delivery */
-        (void)!mvcc_history_from(hub->store, c->at.main, c->at.sub, hub->published, plan_event, &x);
+        (void)!batch_read(hub, c, plan_event, &x);
     free(c);
     return x.fetch;
 }

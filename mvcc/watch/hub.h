@@ -5,6 +5,7 @@
 
 #include <sys/queue.h>
 
+#include "mvcc/store/lookahead.h"
 #include "mvcc/watch/span_index.h"
 #include "mvcc/watch/watch.h"
 
@@ -20,8 +21,10 @@ struct watcher {
     bool paused, gone;
     bool splits; /* may be paused in the middle of a revision */
     bool wishes[WATCHER_WISHES];
-    struct place *place; /* the group of synced watchers with this span; NULL if unsynced */
-    size_t seat;         /* index in that group */
+    bool is_busy;                /* its last batch had so many events that a lookahead would save little */
+    struct lookahead *lookahead; /* only while it catches up; may be NULL */
+    struct place *place;         /* the group of synced watchers with this span; NULL if unsynced */
+    size_t seat;                 /* index in that group */
     TAILQ_ENTRY(watcher) link;
 };
 TAILQ_HEAD(watcher_list, watcher);
@@ -39,6 +42,7 @@ struct watch_hub {
     struct watcher **fallen;    /* synced watchers that paused in the current revision and still get the rest of it */
     size_t fallen_count, fallen_cap;
     size_t wishes[WATCHER_WISHES]; /* number of watchers with each option */
+    size_t lookahead_count;
     watch_owner_fn owner_fn;
     struct buf owner; /* of the last change */
     bool last_leads;  /* the next batch starts at the watcher that is furthest behind */
@@ -61,6 +65,7 @@ static inline unsigned left_after(unsigned left, uint64_t bytes)
 
 /* Makes a watcher synced. It must be in no list and have received all published changes. */
 void hub_enter_synced(struct watch_hub *hub, struct watcher *w);
+void hub_drop_lookahead(struct watch_hub *hub, struct watcher *w);
 void hub_pause(struct watch_hub *hub, struct watcher *w);
 /* Returns whether the change must also be reported to the watchers of another key, its owner. Stores that key in hub->owner. */
 bool hub_is_owned(struct watch_hub *hub, const struct mvcc_event *e);

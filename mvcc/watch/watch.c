@@ -102,6 +102,15 @@ static void fall_behind(struct watch_hub *hub, struct watcher *w)
     TAILQ_INSERT_TAIL(&hub->behind, w, link);
 }
 
+void hub_drop_lookahead(struct watch_hub *hub, struct watcher *w)
+{
+    if (!w->lookahead)
+        return;
+    lookahead_free(w->lookahead);
+    w->lookahead = NULL;
+    hub->lookahead_count--;
+}
+
 void watch_remove(struct watch_hub *hub, struct watcher *w)
 {
     size_t stay = 0;
@@ -113,6 +122,7 @@ void watch_remove(struct watch_hub *hub, struct watcher *w)
     for (int i = 0; i < WATCHER_WISHES; i++)
         hub->wishes[i] -= w->wishes[i];
     leave(hub, w);
+    hub_drop_lookahead(hub, w);
     free(w->bytes);
     free(w);
 }
@@ -314,6 +324,8 @@ void watch_restore(struct watch_hub *hub, struct mvcc *store)
 
     INVARIANT(mvcc_revision(store) >= mvcc_revision(hub->store));
     hub->store = store;
+    TAILQ_FOREACH (w, &hub->behind, link) /* the new store may have revisions that the old one had compacted */
+        hub_drop_lookahead(hub, w);
     for (w = TAILQ_FIRST(&hub->synced); w; w = next) {
         next = TAILQ_NEXT(w, link);
         if (w->next <= mvcc_revision(hub->store))

@@ -73,6 +73,12 @@ enum status watch_publish(struct watch_hub *hub, unsigned max_events, bool *ret_
  */
 enum status watch_catch_up(struct watch_hub *hub, unsigned max_events, bool *ret_more) MUST_CHECK;
 
+/*
+ * Searches a part of the index, so that watch_catch_up can skip the revisions of other keys. Calling it is optional. It changes what the
+ * next batch reads, so call it before watch_foresee.
+ */
+void watch_look_ahead(struct watch_hub *hub, unsigned max_events);
+
 /* What the next watch_catch_up may have to have from the disk. NULL: nothing. */
 struct mvcc_prefetch *watch_foresee(const struct watch_hub *hub, unsigned max_events);
 /* Once that is there: the previous and the whole values of the changes that it delivers; and of those of the next watch_publish. */

@@ -240,6 +240,8 @@ static enum status catch_up(struct api *a, bool *ret_behind)
 {
     static const plan_fn stages[] = {watch_foresee, watch_foresee_values};
 
+    if (!a->watches->catch_up_fetch.stage) /* the prefetch of this batch has not begun */
+        watch_look_ahead(a->watches->hub, CATCH_UP_EVENTS);
     return is_in_memory(&a->watches->catch_up_fetch, stages, 2, CATCH_UP_EVENTS)
                ? watch_catch_up(a->watches->hub, CATCH_UP_EVENTS, ret_behind)
                : ST_OK;
