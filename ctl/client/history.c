@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A watch does not signal that it has caught up, so the reader sends progress requests until a response reaches last_rev. */
+/*
+ * A watch does not signal that it has caught up, so the reader sends progress requests until a response reaches last_rev. A member ignores
+ * them while it scans the history. To tell that from a hang, the reader sends a "probe": a request for a second watch without events, which
+ * the member confirms or refuses at once.
+ */
 #include "ctl/client/history.h"
 
 #include "common/cleanup.h"
@@ -8,6 +12,9 @@
 #include "proto/wire.h"
 
 #define POLL_NS (50 * NS_PER_MS)
+#define PROBE_WATCH_ID 1000
+#define PROBES_PER_TIMEOUT 4
+#define SCAN_NS_PER_REV (10 * NS_PER_MS) /* a member that takes longer has a hanging disk, even if it responds to probes */
 
 struct history_reader {
     const struct history_query *h;
@@ -16,13 +23,45 @@ struct history_reader {
     struct arena arena;
     struct loop_timer poll_timer;
     int64_t from_rev;
-    int64_t progress_ns; /* time of the last real progress; a partitioned or restored member keeps reporting the same revision */
-    int64_t header_rev;  /* highest revision in a response header */
-    int64_t restart_rev; /* after ST_COMPACTED: the oldest available revision */
-    bool is_done, has_events;
+    int64_t start_ns, probe_ns; /* when the watch and the last probe were sent */
+    int64_t progress_ns;        /* time of the last real progress; a partitioned or restored member keeps reporting the same revision */
+    int64_t header_rev;         /* highest revision in a response header */
+    int64_t restart_rev;        /* after ST_COMPACTED: the oldest available revision */
+    bool is_created, is_done, has_events;
     enum status status;
     struct buf text; /* the server's error message */
 };
+
+static void probe_if_silent(struct history_reader *r, int64_t now_ns)
+{
+    static const uint8_t filters[] = {ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT,
+                                      ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE};
+    int64_t last_ns = r->probe_ns > r->progress_ns ? r->probe_ns : r->progress_ns;
+    CLEANUP(buf_fini) struct buf request = {0};
+    size_t opened;
+
+    if (!r->is_created || now_ns - last_ns < r->client->conf->timeout_ns / PROBES_PER_TIMEOUT)
+        return;
+    r->probe_ns = now_ns;
+    opened = wire_open(&request, 1);
+    wire_bytes(&request, 1, r->h->from);
+    wire_bytes(&request, 2, r->h->end);
+    wire_bytes(&request, 5, slice_of(filters, sizeof filters));
+    wire_int(&request, 7, PROBE_WATCH_ID);
+    wire_close(&request, opened);
+    grpc_stream_send(r->stream, buf_slice(&request));
+}
+
+/* A member that lacks last_rev is not scanning, but waiting for its cluster. */
+static void handle_probe_response(struct history_reader *r, const Etcdserverpb__WatchResponse *w)
+{
+    int64_t now_ns = loop_now_ns(r->client->loop);
+
+    if (!w->header || w->header->revision < r->h->last_rev)
+        return;
+    if ((now_ns - r->start_ns) / SCAN_NS_PER_REV <= r->header_rev - r->from_rev)
+        r->progress_ns = now_ns;
+}
 
 static void request_progress(void *arg)
 {
@@ -37,6 +76,7 @@ static void request_progress(void *arg)
         r->status = ST_DEADLINE;
         return;
     }
+    probe_if_silent(r, now);
     request_watch_progress(&request);
     grpc_stream_send(r->stream, buf_slice(&request));
     buf_fini(&request);
@@ -68,6 +108,31 @@ static void handle_events(struct history_reader *r, const Etcdserverpb__WatchRes
         r->is_done = true;
 }
 
+static void handle_response(struct history_reader *r, const Etcdserverpb__WatchResponse *w)
+{
+    bool is_newer = w->header && w->header->revision > r->header_rev;
+
+    r->is_created |= w->created;
+    if (w->n_events || is_newer)
+        r->progress_ns = loop_now_ns(r->client->loop);
+    if (is_newer)
+        r->header_rev = w->header->revision;
+    if (w->canceled) {
+        r->is_done = true;
+        r->restart_rev = w->compact_revision;
+        r->status = w->compact_revision ? ST_COMPACTED : client_status_of_cancel_reason(w->cancel_reason);
+        buf_append_text(&r->text, w->cancel_reason);
+    } else {
+        handle_events(r, w);
+    }
+}
+
+/* A repeated probe is refused as a duplicate, and that response has no ID. */
+static bool is_about_probe(const struct history_reader *r, const Etcdserverpb__WatchResponse *w)
+{
+    return r->probe_ns && (w->created || w->watch_id == PROBE_WATCH_ID);
+}
+
 static void on_message(void *arg, struct slice message)
 {
     struct history_reader *r = arg;
@@ -75,20 +140,13 @@ static void on_message(void *arg, struct slice message)
 
     if (r->is_done)
         return;
-    if (w && (w->n_events || (w->header && w->header->revision > r->header_rev)))
-        r->progress_ns = loop_now_ns(r->client->loop);
-    if (w && w->header && w->header->revision > r->header_rev)
-        r->header_rev = w->header->revision;
     if (!w) {
         r->is_done = true;
         r->status = ST_BAD_MESSAGE;
-    } else if (w->canceled) {
-        r->is_done = true;
-        r->restart_rev = w->compact_revision;
-        r->status = w->compact_revision ? ST_COMPACTED : client_status_of_cancel_reason(w->cancel_reason);
-        buf_append_text(&r->text, w->cancel_reason);
+    } else if (is_about_probe(r, w)) {
+        handle_probe_response(r, w);
     } else {
-        handle_events(r, w);
+        handle_response(r, w);
     }
     arena_reset(&r->arena);
 }
@@ -129,10 +187,11 @@ static enum status read_from(struct history_reader *r, int64_t rev, struct error
     enum status st;
 
     r->from_rev = rev;
-    r->is_done = false;
+    r->is_created = r->is_done = false;
     r->status = ST_OK;
     r->header_rev = 0;
-    r->progress_ns = loop_now_ns(loop);
+    r->probe_ns = 0;
+    r->start_ns = r->progress_ns = loop_now_ns(loop);
     open_watch(r);
     loop_timer_set(loop, &r->poll_timer, r->progress_ns + POLL_NS / 10);
     while (!r->is_done)

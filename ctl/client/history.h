@@ -7,7 +7,7 @@
 #include "ctl/client/client.h"
 #include "proto/kv.pb-c.h"
 
-/* Progress over several queries. They are read in turn, and the member scans all revisions for each. */
+/* Progress over several queries. They are read in turn, and each covers all revisions. */
 struct history_progress {
     struct progress line;
     unsigned part, parts; /* part counts from 0 */
