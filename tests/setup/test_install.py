@@ -5,6 +5,7 @@ import shlex
 
 import network
 import pytest
+import tiers
 from deployments import remove_systemd, set_up, start
 from waiting import wait_until
 from walkthrough import install, refusal, succeeds, wait_for
@@ -128,3 +129,20 @@ def test_a_host_in_a_wave_can_repeat_its_installation(host):
     wait_for(host, "grep soaking waves.log")
     assert "is enabled, and runs revision" in host.run(command)
     host.run("grep -x 2 /srv/app/limit\nraftctl rollout /app --abort")
+
+
+def test_uninstall_in_a_wave_names_the_unpublished_version(host):
+    command = "raftctl sync /app /srv/app"
+    host.run(f"{command} --install app\nmkdir next\necho 2 >next/limit\nraftctl publish next /app --waves 1 --soak 1d >waves.log 2>&1 &")
+    wait_for(host, "grep soaking waves.log")
+    assert "/srv/app keeps the unpublished version" in host.run("raftctl sync --uninstall app 2>&1")
+    host.run(f"grep -x 2 /srv/app/limit\n{command} --once --force\ngrep -x 1 /srv/app/limit")
+
+
+@pytest.mark.parametrize("mistake", tiers.variants(["/app --check false", "/app --reload false", "/ap"], ["/app --check false"]))
+def test_settings_that_have_never_worked_do_not_come_back(host, mistake):
+    refusal(host, f"raftctl sync {mistake} /srv/app --install app")
+    assert "keeps trying" in refusal(host, "raftctl sync /app /srv/app --reload 'grep -x 2 /srv/app/limit' --install app")
+    host.run("raftctl put /app/limit 2")
+    wait_for(host, "grep -x 2 /srv/app/limit && raftctl rollout /app | grep applied")
+    assert "/srv" not in host.run("raftctl rollout /ap --json || true")

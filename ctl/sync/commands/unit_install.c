@@ -145,6 +145,25 @@ static bool has_other_target(struct sync_unit *u, struct slice text)
            (has_other_path(&before, &after, "SYNC_PATH") || has_other_path(&before, &after, "SYNC_DIR"));
 }
 
+/* Judges the settings that the unit had at first. If they have another --state-dir, the answer is unknown, and so false. */
+static bool has_never_worked(const struct unit_install *i, struct sync_unit *u)
+{
+    CLEANUP(settings_fini) struct settings before = {0};
+    CLEANUP(buf_fini) struct buf prefix = {0};
+    struct mirror_options options = *i->target;
+    struct error ignored;
+    const char *path;
+
+    if (settings_parse(&before, "", buf_slice(&u->found), &ignored) != ST_OK)
+        return false;
+    path = env_file_get(&before.variables, "SYNC_PATH");
+    if (!path || path_to_prefix(path, &prefix, &ignored) != ST_OK)
+        return false;
+    options.prefix = buf_slice(&prefix);
+    options.target = env_file_get(&before.variables, "SYNC_DIR");
+    return options.target && *options.target == '/' && mirror_has_never_worked(&options);
+}
+
 /* ---- the first version ---- */
 
 struct waiter {
@@ -152,7 +171,7 @@ struct waiter {
     struct client *client;
     const char *unit;
     int64_t start_rev; /* older reports are those of another process */
-    bool has_fallback; /* the unit was running with other settings */
+    bool has_fallback; /* the unit was running with other settings, which may have worked */
     struct slice report_prefix;
     struct buf report_name; /* of the new process; empty until it has reported */
 };
@@ -341,6 +360,7 @@ enum status unit_install(const struct unit_install *i, const struct command_call
     CLEANUP(waiter_fini) struct waiter w = {.install = i, .client = call->client};
     CLEANUP(unit_close) struct sync_unit u = {0};
     CLEANUP(buf_fini) struct buf text = {0};
+    bool was_running = false, is_replaced;
     struct error why;
     enum status st;
 
@@ -348,7 +368,8 @@ enum status unit_install(const struct unit_install *i, const struct command_call
     w.unit = buf_text(&u.name);
     RETURN_IF_ERROR(translate(i, call, &text, ret_error));
     if (buf_len(&u.found) && !slice_equal(buf_slice(&u.found), buf_slice(&text)))
-        w.has_fallback = manager_check_active(w.unit, &why) == ST_OK;
+        was_running = manager_check_active(w.unit, &why) == ST_OK;
+    w.has_fallback = was_running && !has_never_worked(i, &u);
     RETURN_IF_ERROR(client_open(w.client, call->conf, ret_error));
     w.client->scope = i->prefix;
     RETURN_IF_ERROR(read_current_revision(w.client, i->prefix, &w.start_rev, ret_error));
@@ -358,10 +379,10 @@ enum status unit_install(const struct unit_install *i, const struct command_call
     st = start(&w, ret_error);
     if (st != ST_OK && w.has_fallback)
         fall_back(&w, &u);
-    RETURN_IF_ERROR(st);
-    if (has_other_target(&u, buf_slice(&text)))
+    is_replaced = st == ST_OK || (was_running && !w.has_fallback);
+    if (is_replaced && has_other_target(&u, buf_slice(&text)))
         release_previous(i, &u);
-    return ST_OK;
+    return st;
 }
 
 enum status unit_uninstall(const char *name, const struct command *release, struct error *ret_error)

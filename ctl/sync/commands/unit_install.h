@@ -18,8 +18,8 @@ struct unit_install {
 };
 
 /*
- * Blocks. Nothing changes unless the first checks pass. After a later failure, a unit that was running gets its settings back; any other
- * stays enabled, so that it can recover.
+ * Blocks. Nothing changes unless the first checks pass. After a later failure, a unit that was running gets its settings back, unless
+ * those have never worked. Any other stays enabled, so that it can recover.
  */
 enum status unit_install(const struct unit_install *i, const struct command_call *call, struct error *ret_error) MUST_CHECK;
 /* Disables the unit, runs `release` with its settings, and deletes them last, so that it can be repeated. Blocks. */

@@ -9,6 +9,7 @@
 #include "ctl/admin/runner.h"
 #include "ctl/certs/identity.h"
 #include "ctl/setup/machine/machine.h"
+#include "ctl/sync/follow/trial.h"
 #include "ctl/sync/switch/install.h"
 #include "ctl/sync/store/reporter.h"
 #include "ctl/tree/path.h"
@@ -75,12 +76,28 @@ static bool remove_unless_foreign(void *arg, int dir_fd, const char *name)
            walk_remove(dir_fd, name, arg);
 }
 
+static void warn_of_trial(struct mirror *m)
+{
+    CLEANUP(buf_fini) struct buf path = {0};
+    struct trial t;
+
+    trial_load(&t, m);
+    if (!t.id || m->current.rev == t.proven_rev)
+        return;
+    escape_name(buf_slice(&m->path), &path);
+    fprintf(stderr,
+            "raftctl: warning: %s keeps %s, even if that is taken back; to get the published files afterwards, run the sync command "
+            "with --once --force\n",
+            buf_text(&path), t.is_candidate ? "the unpublished version of a rollout in waves" : "an unconfirmed publication");
+}
+
 static enum status remove_state(struct mirror *m, const struct hook *reload, struct error *ret_error)
 {
     enum status st = m->machine.phase == PHASE_IDLE ? ST_OK : install_resume(m, reload, ret_error);
 
     if (st != ST_OK && m->machine.phase != PHASE_IDLE) /* the target may have half of a version */
         return st;
+    warn_of_trial(m);
     if (!walk_each(m->state_fd, ".", remove_unless_foreign, &m->yield))
         return mirror_fail(m, "empty", "", ret_error);
     admin_print("%s stays as it is, and is no longer synced; to sync it again, pass --force", buf_text(&m->path));

@@ -58,6 +58,11 @@ struct mirror {
 /* Locks and loads the state directory. Fails if the first version would replace foreign files. Call mirror_close even after a failure. */
 enum status mirror_open(struct mirror *m, const struct mirror_options *options, struct error *ret_error) MUST_CHECK;
 void mirror_close(struct mirror *m);
+/*
+ * Returns true if a sync is running for the target, and has never installed and reloaded a version. Returns false if that is unknown. It
+ * changes nothing in the state directory.
+ */
+bool mirror_has_never_worked(const struct mirror_options *options);
 /* Opens the state directory again if it, or a directory above it, has been replaced. */
 enum status mirror_reopen(struct mirror *m, struct error *ret_error) MUST_CHECK;
 /* Returns the path of DIR. */

@@ -149,9 +149,8 @@ static enum status move_state(struct mirror *m, struct error *ret_error)
     return ST_OK;
 }
 
-enum status mirror_open(struct mirror *m, const struct mirror_options *options, struct error *ret_error)
+static enum status init_and_locate(struct mirror *m, const struct mirror_options *options, struct error *ret_error)
 {
-    bool is_apart = *options->state_dir;
     char cwd[PATH_MAX];
 
     *m = (struct mirror){.options = *options, .state_fd = -1};
@@ -165,7 +164,14 @@ enum status mirror_open(struct mirror *m, const struct mirror_options *options, 
     buf_append_text(&m->given, options->target);
     while (buf_len(&m->given) > 1 && m->given.data[m->given.end - 1] == '/')
         m->given.end--;
-    RETURN_IF_ERROR(is_apart ? mirror_locate_apart(m, ret_error) : mirror_locate(m, ret_error));
+    return *options->state_dir ? mirror_locate_apart(m, ret_error) : mirror_locate(m, ret_error);
+}
+
+enum status mirror_open(struct mirror *m, const struct mirror_options *options, struct error *ret_error)
+{
+    bool is_apart = *options->state_dir;
+
+    RETURN_IF_ERROR(init_and_locate(m, options, ret_error));
     find_layout(m);
     fall_back_to_in_place(m);
     if (m->layout == LAYOUT_EXCHANGE)
@@ -191,4 +197,31 @@ void mirror_close(struct mirror *m)
     buf_fini(&m->state_parent);
     buf_fini(&m->parent);
     buf_fini(&m->name);
+}
+
+/* Opens the state directory only if another process has locked it, because any other one may be left over from earlier settings. */
+static bool open_running_state(struct mirror *m)
+{
+    bool is_apart = *m->options.state_dir && mirror_choose_state_path(m, true);
+
+    if (!mirror_choose_state_path(m, is_apart))
+        return false;
+    m->state_fd = walk_open_dir(AT_FDCWD, buf_text(&m->state_path));
+    return m->state_fd >= 0 && flock(m->state_fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
+}
+
+bool mirror_has_never_worked(const struct mirror_options *options)
+{
+    CLEANUP(mirror_close) struct mirror m = {.state_fd = -1};
+    struct error ignored;
+
+    if (init_and_locate(&m, options, &ignored) != ST_OK || !open_running_state(&m))
+        return false;
+    if (mirror_load(&m, MIRROR_MANIFEST, &m.current, &ignored) != ST_OK || mirror_load_machine(&m, &ignored) != ST_OK)
+        return false;
+    if (m.stored.phase != PHASE_IDLE)
+        return false;
+    if (!walk_exists(m.state_fd, MIRROR_MANIFEST))
+        return true;
+    return m.current.is_first && m.stored.needs_reload;
 }
