@@ -60,6 +60,7 @@ libctl_a_SOURCES = \
 	ctl/rollout/plan/lock.c ctl/rollout/plan/lock.h \
 	ctl/rollout/plan/plan.c ctl/rollout/plan/plan.h \
 	ctl/rollout/plan/plan_store.c ctl/rollout/plan/plan_store.h \
+	ctl/rollout/records/accepted.c ctl/rollout/records/accepted.h \
 	ctl/rollout/records/edit_text.c ctl/rollout/records/edit_text.h \
 	ctl/rollout/records/edits.c ctl/rollout/records/edits.h \
 	ctl/rollout/records/record_store.c ctl/rollout/records/record_store.h \

@@ -20,6 +20,24 @@ void publish_checks_fini(struct publish_checks *k)
 
 /* ---- commits ---- */
 
+/*
+ * Returns the live publication, but passes over those that have only accepted edits and have no commit. The earlier commit still describes
+ * the files that were edited.
+ */
+static const struct record *find_live_source(struct records *rs)
+{
+    const struct record *live = records_find_rev(rs, rs->live_rev), *change = records_live_change(rs);
+
+    if (!change)
+        return live;
+    for (const struct record *r = live; r > change; r--) {
+        bool accepts_same_change = r->accepts_edits && r->before_rev == change->rev && !r->undone_rev;
+        if (accepts_same_change && r->commit.len)
+            return r;
+    }
+    return change;
+}
+
 /* Returns the newest publication with a commit among the live one and those that it has replaced, or NULL. */
 static const struct record *find_last_commit(const struct records *rs)
 {
@@ -83,7 +101,7 @@ static void warn_of_hotfix(const struct record *live, const struct record *last,
 enum status publish_check_commit(struct publish_checks *k, const struct listing *current, const struct changes *ch, struct error *ret_error)
 {
     CLEANUP(records_fini) struct records rs = {0};
-    const struct record *live, *last;
+    const struct record *live, *source, *last;
     int64_t compared_rev = k->compared_rev;
     enum status st;
 
@@ -95,11 +113,13 @@ enum status publish_check_commit(struct publish_checks *k, const struct listing 
     live = records_find_rev(&rs, rs.live_rev);
     if (!live || live->rev == compared_rev)
         return ST_OK;
-    last = live->commit.len ? live : find_last_commit(&rs);
+    RETURN_IF_ERROR(records_recover_acceptance(&rs, k->client, ret_error));
+    source = find_live_source(&rs);
+    last = source->commit.len ? source : find_last_commit(&rs);
     if (!last)
         return ST_OK;
-    st = compare_commit(k, last, last == live, ret_error);
-    if (last != live)
+    st = compare_commit(k, last, last == source, ret_error);
+    if (st == ST_OK && last != live)
         warn_of_hotfix(live, last, current, ch);
     return st;
 }

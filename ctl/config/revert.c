@@ -506,8 +506,8 @@ const struct command revert_command = {
     .name = "revert",
     .arguments = "REVISION [PATH]",
     .summary = "Undo the changes of a revision.",
-    .details =
-        "A new revision undoes the changes at or below PATH, which is / by default. To return to a revision: raftctl revert --to 42 /app",
+    .details = "A new revision undoes the changes at or below PATH, which is / by default. An editor's save is several revisions, so\n"
+               "return to the last one before it instead: raftctl revert --to 41 /app/limit",
     .example = "raftctl revert 42 /app",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct revert_conf),

@@ -36,18 +36,22 @@ static void describe_outdated(const struct undo *u, struct buf *out)
 /* Advises --force only if the hosts would accept its result. */
 static enum status refuse(struct undo *u, struct client *c, const char *problem, const char *effect, struct error *ret_error)
 {
-    CLEANUP(buf_fini) struct buf broken = {0}, path = {0};
+    CLEANUP(buf_fini) struct buf broken = {0}, path = {0}, return_advice = {0};
     CLEANUP(changes_fini) struct changes ch = {0};
+    bool was_altered = false;
 
     undo_build(u, true, &ch);
     RETURN_IF_ERROR(signing_find_broken(&ch, c, &broken, ret_error));
     if (!buf_len(&broken))
         return error_set(ret_error, ST_STALE, "%s: nothing was reverted; use --force to %s", problem, effect);
     key_to_shell_path(buf_slice(&broken), &path);
+    RETURN_IF_ERROR(signing_is_altered(c, buf_slice(&broken), u->rev - 1, &was_altered, ret_error));
+    if (!was_altered) /* otherwise that revision may be the middle of a save */
+        buf_printf(&return_advice, ", or raftctl revert --to %" PRId64 " %s", u->rev - 1, buf_text(&path));
     return error_set(ret_error, ST_STALE,
                      "%s: nothing was reverted. The directory is signed, so hosts accept only a whole version: run raftctl undo %s "
-                     "--edits after an edit, the same without --edits for the previous publication, or raftctl revert --to %" PRId64 " %s",
-                     problem, buf_text(&path), u->rev - 1, buf_text(&path));
+                     "--edits after an edit, the same without --edits for the previous publication%s",
+                     problem, buf_text(&path), buf_text(&return_advice));
 }
 
 static enum status read_one(struct undo *u, const struct revert_request *q, struct client *c, struct error *ret_error)
@@ -67,7 +71,12 @@ static enum status read_one(struct undo *u, const struct revert_request *q, stru
         return refuse(u, c, buf_text(&problem), "restore the publication", ret_error);
     }
     describe_outdated(u, &problem);
-    return buf_len(&problem) ? refuse(u, c, buf_text(&problem), "overwrite the later changes", ret_error) : ST_OK;
+    if (!buf_len(&problem))
+        return ST_OK;
+    return refuse(u, c, buf_text(&problem),
+                  "overwrite the later changes. To take back a save, which is several revisions, find the last one before it with raftctl "
+                  "log, and run raftctl revert --to REVISION FILE",
+                  ret_error);
 }
 
 /* ---- all revisions since one ---- */

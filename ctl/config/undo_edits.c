@@ -14,15 +14,47 @@
 
 #define ATTEMPTS_MAX 8 /* after conflicts with other writers */
 
-static enum status check_possible(const struct edits *e, const char *path, struct error *ret_error)
+/* Returns a revision in which the key is the file of its live publication, or 0. */
+static int64_t find_published_file(const struct edits *e, struct slice key, struct client *c)
+{
+    CLEANUP(key_set_fini) struct key_set k = {0};
+    struct error ignored; /* the result is only for advice */
+
+    if (!e->base_count)
+        return 0;
+    key_set_init(&k);
+    k.rev = e->bases[0].files_rev;
+    k.is_keys_only = true;
+    if (key_set_read(&k, c, key, NO_END, &ignored) != ST_OK || !k.count)
+        return 0;
+    return k.list[0]->mod_revision <= e->bases[0].rev ? k.rev : 0;
+}
+
+/* PATH may be a file, which revert does not find with a final slash. */
+static enum status refuse_unpublished(const struct edits *e, struct client *c, struct error *ret_error)
+{
+    struct slice key = prefix_without_slash(e->prefix);
+    int64_t rev = find_published_file(e, key, c);
+    CLEANUP(buf_fini) struct buf path = {0};
+
+    key_to_shell_path(key, &path);
+    if (rev)
+        return error_set(ret_error, ST_NOT_FOUND,
+                         "%s is not a directory, so nothing was undone; to get the published file back, run raftctl revert --to %" PRId64
+                         " %s",
+                         buf_text(&path), rev, buf_text(&path));
+    return error_set(ret_error, ST_NOT_FOUND,
+                     "%s has no record of a live publication, so nothing was undone; find the last revision before the edit with raftctl "
+                     "log, and run raftctl revert --to REVISION %s",
+                     buf_text(&path), buf_text(&path));
+}
+
+static enum status check_possible(const struct edits *e, struct client *c, struct error *ret_error)
 {
     CLEANUP(buf_fini) struct buf advice = {0};
 
     if (!e->base_count || (e->bases[0].is_absent && !e->count))
-        return error_set(ret_error, ST_NOT_FOUND,
-                         "%s has no record of a live publication, so nothing was undone; find the edit with raftctl log, and run raftctl "
-                         "revert REVISION %s",
-                         path, path);
+        return refuse_unpublished(e, c, ret_error);
     if ((e->has_recent || !e->has_old) && !e->unrecorded.count)
         return ST_OK;
     edits_advise(e, &advice);
@@ -142,7 +174,7 @@ static enum status try_undo_edits(const struct revert_request *options, const ch
     CLEANUP(edits_fini) struct edits e = {0};
 
     RETURN_IF_ERROR(edits_read(&e, c, options->key, 0, ret_error));
-    RETURN_IF_ERROR(check_possible(&e, path, ret_error));
+    RETURN_IF_ERROR(check_possible(&e, c, ret_error));
     return revert_bases(options, &e, path, c, ret_error);
 }
 

@@ -316,3 +316,11 @@ def test_a_killed_rollout_is_resumed_despite_an_editor(node, publish, start, tmp
             publisher.kill()
         assert publisher.wait(servers.PATIENCE_SECONDS) == 0
     assert count_reloads(node, [host]) == [2] and texts(host.dir) == TWO | {"new": ""}
+
+
+@needs_ssh_keygen
+def test_no_advice_returns_a_signed_directory_to_the_middle_of_a_save(node, publish, key):
+    publish(ONE, key.sign)
+    _, written, _ = (put(node, b"/app/limit", text) for text in (b"", b"bad", b"worse"))
+    advice = raftctl.refusal(node, "revert", written, "/app")
+    assert "--edits" in advice and "revert --to" not in advice

@@ -16,7 +16,7 @@ from admin import Admin
 from conftest import CHECK, compact, once, paused, put, records, wait_soaking, wait_states
 from gateway import Gateway
 from signatures import attempt
-from syncing import end_lease, fill, texts
+from syncing import end_lease, fill, hosts, texts
 from waiting import wait_until
 
 OUT_OF_RANGE = 11
@@ -199,6 +199,33 @@ def test_an_undo_of_accepted_edits_leads_to_the_clean_publication(node, publish,
     said = attempt(node, "undo", "/app").stderr
     assert stored() == {"limit": "old"} and [bool(row["undone"]) for row in records(node)] == [False, True, True, False]
     assert follow(node, said, "revert") and stored() == {"limit": clean} and not is_edited(node)
+
+
+@pytest.mark.parametrize(("edit", "files"), [("put /app/b 2", {"a": "1", "b": "2"}), ("rm /app/b", {"a": "1"})], ids=["write", "deletion"])
+def test_the_hosts_reach_the_live_revision_of_accepted_edits(node, publish, start, edit, files):
+    publish({"a": "1", "b": "1"})
+    start(node, "a", "--settle=0s")
+    for change in edit, "put /app/.a.swp open", "rm /app/.a.swp":
+        raftctl.run(node, *change.split())
+        wait_states(node, {"a": "applied"})
+    accepted = publish(files)
+    reached = hosts(node)["a"]["revision"]
+    assert [(row["id"], row["revision"]) for row in records(node) if row["live"]] == [(accepted, reached)]
+    compact(node)
+    assert [row["revision"] <= reached for row in records(node) if row["live"]] == [True]
+
+
+def test_the_advice_for_one_file_takes_its_whole_save_back(node, publish):
+    publish({"limit": "1", "other": "1"})
+    good = put(node, b"/own/limit", b"1")
+    put(node, b"/app/other", b"2")
+    for path in "/app/limit", "/own/limit":
+        raftctl.run(node, "rm", path)
+        for text in b"", b"bad":
+            put(node, path.encode(), text)
+        follow(node, raftctl.refusal(node, "undo", path, "--edits").replace("REVISION", str(good)), "revert")
+        assert kv.get(node, path.encode()) == b"1"
+    assert kv.get(node, b"/app/other") == b"2"
 
 
 def test_the_printed_revision_has_the_accepted_edits(node, publish):
@@ -387,7 +414,10 @@ def test_a_publisher_still_rolls_back_after_its_edits_were_taken_back(node, publ
     assert stored() == {"a": "1", "b": "1"}
 
 
-def test_a_hotfix_without_a_commit_hides_no_stale_commit(node, publish, tmp_path):
+@pytest.fixture
+def repository(tmp_path):
+    """Its file limit is 1 in HEAD~, and 2 in HEAD."""
+
     def git(*words):
         subprocess.run(["git", "-C", source, "-c", "user.name=n", "-c", "user.email=n@example.com", *words], check=True)
 
@@ -397,10 +427,28 @@ def test_a_hotfix_without_a_commit_hides_no_stale_commit(node, publish, tmp_path
         (source / "limit").write_text(text)
         git("add", ".")
         git("commit", "-qm", text)
-    raftctl.run(node, "publish", source, "/app", "--git=HEAD")
+    return source
+
+
+@pytest.mark.parametrize("is_accepted_commit", [False, True])
+def test_accepted_edits_let_no_stale_commit_pass(node, publish, repository, is_accepted_commit):
+    if is_accepted_commit:
+        raftctl.run(node, "publish", repository, "/app", "--git=HEAD~")
+        put(node, b"/app/limit", b"2")
+    raftctl.run(node, "publish", repository, "/app", "--git=HEAD")
+    for text in "hotfix", "another":
+        put(node, b"/app/limit", text.encode())
+        publish({"limit": text})
+        assert "nothing was published" in raftctl.refusal(node, "publish", repository, "/app", "--git=HEAD~", "--ff-only")
+    done = attempt(node, "publish", repository, "/app", "--git=HEAD", "--ff-only")
+    assert done.returncode == 0 and "overwrites /app/limit" in done.stderr
+
+
+def test_a_hotfix_without_a_commit_hides_no_stale_commit(node, publish, repository):
+    raftctl.run(node, "publish", repository, "/app", "--git=HEAD")
     publish({"limit": "hotfix"})
     for ref in "HEAD", "HEAD~":
-        done = attempt(node, "publish", source, "/app", f"--git={ref}", "--ff-only", "--dry-run")
+        done = attempt(node, "publish", repository, "/app", f"--git={ref}", "--ff-only", "--dry-run")
         assert done.returncode == 0 and "overwrites /app/limit of revision" in done.stderr
         assert ("does not contain the last published one" in done.stderr) == (ref == "HEAD~")
 

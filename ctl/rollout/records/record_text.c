@@ -95,7 +95,7 @@ static void add_row(struct table *t, const struct record *r, bool is_live, struc
     add_text(t, is_live ? edits : slice_of(NULL, 0));
 }
 
-void records_print(const struct records *rs, struct slice edits, bool is_json)
+void records_print(const struct records *rs, int64_t shown_live_rev, struct slice edits, bool is_json)
 {
     const struct table_column columns[] = {
         {NULL, "id", false},
@@ -119,8 +119,15 @@ void records_print(const struct records *rs, struct slice edits, bool is_json)
     struct table t;
 
     table_init(&t, columns, sizeof columns / sizeof *columns, is_json);
-    for (size_t i = rs->count; i--;)
-        add_row(&t, &rs->list[i], rs->live_rev && rs->list[i].rev == rs->live_rev, edits);
+    for (size_t i = rs->count; i--;) {
+        struct record shown = rs->list[i];
+        bool is_live = rs->live_rev && shown.rev == rs->live_rev;
+        if (is_live)
+            shown.rev = shown_live_rev;
+        if (shown.before_rev == rs->live_rev)
+            shown.before_rev = shown_live_rev;
+        add_row(&t, &shown, is_live, edits);
+    }
     table_print(&t);
     table_fini(&t);
 }

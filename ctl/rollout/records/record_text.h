@@ -9,7 +9,10 @@
 void record_describe(const struct record *r, struct buf *out);
 /* Appends a line about the last rollout if that is running, or has failed and is the newest record. */
 void records_describe_rollout(struct records *rs, struct buf *out);
-/* Prints all records on standard output, the newest first. `edits` is printable, and names those of the live publication, if any. */
-void records_print(const struct records *rs, struct slice edits, bool is_json);
+/*
+ * Prints all records on standard output, the newest first. The live publication gets the revision shown_live_rev. `edits` is printable, and
+ * names its edits, if any.
+ */
+void records_print(const struct records *rs, int64_t shown_live_rev, struct slice edits, bool is_json);
 
 #endif

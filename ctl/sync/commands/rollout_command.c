@@ -10,6 +10,7 @@
 #include "common/escape.h"
 #include "ctl/rollout/hosts/overview.h"
 #include "ctl/rollout/plan/lock.h"
+#include "ctl/rollout/records/accepted.h"
 #include "ctl/rollout/records/edit_text.h"
 #include "ctl/rollout/records/record_text.h"
 #include "ctl/rollout/steps/abort.h"
@@ -120,14 +121,18 @@ static enum status wait_for_hosts(const struct rollout_conf *conf, struct client
     return st;
 }
 
-static void print_records(const struct records *rs, struct client *c, bool is_json)
+static void print_records(struct records *rs, struct client *c, bool is_json)
 {
     CLEANUP(buf_fini) struct buf files = {0};
     CLEANUP(edits_fini) struct edits e = {0};
+    int64_t live_rev = rs->live_rev;
+    struct error why;
 
+    if (is_json && accepted_find_live_rev(rs, c, &live_rev, &why) != ST_OK)
+        fprintf(stderr, "raftctl: warning: cannot find the revision of the live files: %s\n", why.text);
     read_edits(&e, c, rs->keys.rev);
     edits_describe(&e, EDITS_ALL, &files);
-    records_print(rs, buf_slice(&files), is_json);
+    records_print(rs, live_rev, buf_slice(&files), is_json);
     if (!is_json && isatty(STDERR_FILENO))
         print_edits(&e);
 }
