@@ -14,7 +14,7 @@ web_static = \
 	web/static/file_diffs.js web/static/format.js web/static/help.js web/static/history.js web/static/holders.js \
 	web/static/icon.svg web/static/index.html web/static/key.js web/static/keys.js web/static/ledger.js web/static/ledger_store.js \
 	web/static/login.js web/static/markdown.js web/static/monitor.js web/static/plot.js web/static/problems.js \
-	web/static/publication.js web/static/ranges.js web/static/records.js web/static/rollouts.js web/static/route.js \
+	web/static/publication.js web/static/ranges.js web/static/records.js web/static/rollouts.js web/static/route.js web/static/save.js \
 	web/static/search.js web/static/service.js web/static/services.js web/static/shell.js web/static/store.js web/static/tasks.js \
 	web/static/tree.js web/static/undo.js web/static/value.js web/static/views.css web/static/watch.js web/static/widgets.js
 EXTRA_DIST += web/embed $(web_static)

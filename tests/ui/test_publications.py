@@ -2,10 +2,12 @@
 """The page of a publication. Its commands run in a shell, and raftctl rollout --history is the oracle for its records."""
 
 import os
+import shutil
 import subprocess
 import urllib.parse
 
 import kv
+import mounts
 import pytest
 import raftctl
 import web
@@ -83,6 +85,21 @@ def test_the_commands_undo_their_publication(browser, node, deployment, path):
     browser.go(link(path, first))
     browser.wait_text("#undo", "first version")
     check_history(browser, deployment, path)
+
+
+@pytest.mark.parametrize("save", ["vi -u NONE -i NONE -Nes -c 'set backupcopy=no backupskip=' -c s/good/bad/ -c wq", "sed -i s/good/bad/"])
+def test_the_command_for_an_edit_takes_the_whole_save_back(browser, node, deployment, save):
+    if reason := mounts.why_not() or (not shutil.which("vi") and "no vi"):
+        pytest.skip(reason)
+    deployment.publish("/app", {"conf": "good\n", "other": "1"})
+    with mounts.Mount(mounts.find_raftfs(), node.client_url) as mount:
+        subprocess.run(f"{save} conf", shell=True, cwd=mount.at("app"), check=True)
+    written = web.call(node, "kv/range", key=b64("/app/conf"))["kvs"][0]["mod_revision"]
+    put(node, "/app/other", "2")
+    browser.open(page(node, link("/app", {"id": written})))
+    run_shown(browser, node, "revert --to")
+    assert [kv.get(node, key) for key in (b"/app/conf", b"/app/other")] == [b"good\n", b"2"]
+    assert len(browser.texts("#undo .command")) == 1
 
 
 def test_an_unconfirmed_publication_and_one_below_a_later_one_can_be_undone(browser, node, deployment):

@@ -23,6 +23,7 @@ import {
   wavesView,
 } from "./rollouts.js";
 import { parseDirectory, parseRevision, serviceLink } from "./route.js";
+import { readSave } from "./save.js";
 import { readKey, readsDirectory } from "./store.js";
 import { sleep, successiveSignals } from "./tasks.js";
 import { editsAdvice, undoAdvice } from "./undo.js";
@@ -120,7 +121,8 @@ class Publication {
         ? readRevisionChanges(directory, revision, signal)
         : readCandidateChanges(directory, id, isInWaves(ledger, entry), signal));
       if (!entry) this.#unrecorded = await readUnrecorded(directory, changes, signal);
-      this.#history = { isFirst: changes.isFirst };
+      const mayBeEdit = !entry && this.#unrecorded && !changes.isFirst;
+      this.#history = { isFirst: changes.isFirst, save: mayBeEdit ? await readSave(directory, revision, signal) : null };
       replace(this.#diff, fileDiffsCard(directory, changes, signal));
     } catch (error) {
       if (signal.aborted) return;

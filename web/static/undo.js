@@ -5,9 +5,21 @@ import { shellPath } from "./shell.js";
 
 const hasWaves = (ledger) => ledger.waves?.isCheckOnly === false || ledger.entries.some((entry) => isInWaves(ledger, entry));
 
+// A revert of one revision of a save would leave an empty or a temporary file.
+function saveAdvice(path, { before, key }) {
+  if (!before) {
+    return { text: "Find the last revision before this save with raftctl log, and run raftctl revert --to REVISION FILE." };
+  }
+  const text = key
+    ? "Return the file to its state before this save. This also undoes its later changes."
+    : "Return to the files before this save. This also undoes all later changes.";
+  return { text, command: `raftctl revert --to ${before} ${key ? shellPath(`${key}/`) : path}` };
+}
+
 // Returns [{text, command}], without a command if none applies. `isFirst`: no files preceded it. `isCompacted`: those files are gone.
 // `overlapping` has the ledgers at, above and below the directory. `isFirst` is undefined if the files could not be read.
-export function undoAdvice(ledger, entry, overlapping, { isFirst, isCompacted }) {
+// `save` is the result of readSave for a revision without a record.
+export function undoAdvice(ledger, entry, overlapping, { isFirst, isCompacted, save }) {
   const path = shellPath(ledger.directory);
   const newest = ledger.entries.at(-1);
   const only = (text, command) => [{ text, command }];
@@ -27,6 +39,7 @@ export function undoAdvice(ledger, entry, overlapping, { isFirst, isCompacted })
     return only("Bring back the previous version. This also discards any edits since.", `raftctl undo ${path}${force}`);
   }
   if (isFirst === undefined) return only("The page could not read the previous files. Check them with raftctl diff before you revert.");
+  if (save) return [saveAdvice(path, save)];
   return [
     {
       text: "Return to the files before it. This also undoes all later changes.",
