@@ -24,13 +24,16 @@ METRICS = {
     "sent": ["etcd_network_client_grpc_received_bytes_total", "etcd_network_client_grpc_sent_bytes_total"],
     "history": ["raftd_store_memtable_bytes"],  # the memtable is never flushed here
 }
+VISITS = {"visits": ["index_visits", "record_reads"], "records": ["record_reads"]}  # in /debug/vars
+COUNTERS = *METRICS, *VISITS
 FILES_PER_DIRECTORY = 10
 SLOWDOWN = 30  # keeps the mount's timers out of the counts
+KEEP_DELAY_SECONDS = 0.1  # after which the offline cache requests the progress of its watch
 SAMPLES = 3  # of a small operation, whose count one late timer would double
 
 
 def median(samples):
-    return collections.Counter({counter: statistics.median_low(sample[counter] for sample in samples) for counter in METRICS})
+    return collections.Counter({counter: statistics.median_low(sample[counter] for sample in samples) for counter in COUNTERS})
 
 
 @dataclasses.dataclass
@@ -42,8 +45,9 @@ class Cost:
 class Bench:
     """A member, and a local tree of `count` files with `size` bytes each."""
 
-    def __init__(self, programs, node, clock, count, size):
+    def __init__(self, programs, node, clock, count, size, unrelated):
         self.programs, self.node, self.clock, self.count, self.size = programs, node, clock, count, size
+        self.unrelated = unrelated
         self.source = node.directory / "source"
         self.costs = {}
         self._random = random.Random(1)
@@ -58,10 +62,19 @@ class Bench:
     def change_one(self):
         (self.source / "d0/f0").write_text(self.text())
 
+    def age(self):
+        """Creates `unrelated` keys outside the tree, each in its own revision."""
+        with self.node.channel() as channel:
+            first = kv.revision(channel)
+            for i in range(self.unrelated):
+                kv.put(channel, b"/other/%d" % (first + i), b"")
+
     def totals(self):
         metrics = scraping.scrape(self.node.client_port)
         assert metrics("raftd_store_segments") == 0
-        return collections.Counter({counter: int(sum(sum(metrics.all(name)) for name in names)) for counter, names in METRICS.items()})
+        totals = {counter: int(sum(sum(metrics.all(name)) for name in names)) for counter, names in METRICS.items()}
+        variables = self.node.counters()
+        return collections.Counter(totals | {counter: sum(variables[name] for name in names) for counter, names in VISITS.items()})
 
     @contextlib.contextmanager
     def measuring(self, operation, is_per_file=False):
@@ -85,15 +98,17 @@ class Bench:
 
         def is_reported():
             response = self.node.call(kv.RANGE, request)
-            self._overhead.update(requests=1, sent=len(request) + len(response))
+            self._overhead.update(requests=1, sent=len(request) + len(response), visits=2, records=1)
             return json.loads(kv.value_in(response) or "{}").get("revision", 0) >= revision
 
         wait_until(f"the host reports revision {revision}", is_reported)
 
     @contextlib.contextmanager
-    def mounted(self):
+    def mounted(self, *options):
         """Yields a function that runs a shell command in a new mount, and then waits until the mount is idle."""
-        with mounts.Mount(self.programs["raftfs"], self.node.client_url, [f"timeout={PATIENCE_SECONDS}"], clock=self.clock) as mount:
+        options = [f"timeout={PATIENCE_SECONDS}", *options]
+        has_offline_cache = any(option.startswith("keep=") for option in options)
+        with mounts.Mount(self.programs["raftfs"], self.node.client_url, options, clock=self.clock) as mount:
             mount.wait_idle()
             with self.clock.slowed(SLOWDOWN):
                 for _ in range(SAMPLES):
@@ -101,13 +116,16 @@ class Bench:
                         mount.pending()
                 poll_cost = median(self.costs.pop("poll").samples)
 
-                def is_idle():
+                def is_idle(*ignored):
                     self._overhead += poll_cost
-                    return mount.pending() <= {"delayed-invalidations"}
+                    return mount.pending() <= {"delayed-invalidations", *ignored}
 
                 def run(command):
                     variables = os.environ | {"SOURCE": str(self.source), "TEXT": self.text()}
                     subprocess.run(["sh", "-ec", command], cwd=mount.path, env=variables, stdout=subprocess.DEVNULL, check=True)
+                    if has_offline_cache:
+                        wait_until("only the offline cache is busy", lambda: is_idle("offline-cache"))
+                        self.clock.advance(KEEP_DELAY_SECONDS)
                     wait_until("the mount is idle", is_idle)
 
                 yield run
@@ -129,6 +147,29 @@ def measure_publish(bench):
         revision = raftctl.revision(bench.publish())
     with bench.measuring("revert one file"):
         bench.raftctl("revert", str(revision), "/app")
+
+
+def measure_history(bench):
+    def measure(operation, *words):
+        with bench.measuring(operation, is_per_file=True):
+            return bench.raftctl(*words, "/app")
+
+    def edit():
+        revision = kv.put(bench.node, b"/app/d0/f1", bench.text().encode())
+        bench.age()
+        return revision
+
+    published = raftctl.revision(bench.publish())
+    edit()
+    measure("rollout --history, after an edit", "rollout", "--history")
+    measure("log", "log")
+    measure("undo --edits", "undo", "--edits")
+    measure("revert an old revision", "revert", str(edit()))
+    edit()
+    measure("publish after an edit", "publish", bench.source)
+    bench.age()
+    measure("undo", "undo")
+    measure("revert --to", "revert", f"--to={published}")
 
 
 def measure_sync(bench):
@@ -179,13 +220,31 @@ def measure_mount(bench):
         measure("flock", "flock $DIR/f5 true")
 
 
-def measure(programs, directory, clock, count, size):
+def measure_mount_options(bench):
+    for name, option in ("keep=", f"keep={bench.node.directory}/kept"), ("inotify", "inotify"):
+        with bench.mounted(option) as run:
+            with bench.measuring(f"grep -r, {name}", is_per_file=True):
+                run("grep -r . app")
+            for directory in range(SAMPLES):
+                with bench.measuring(f"echo > file, {name}"):
+                    run(f"echo $TEXT >app/d{directory}/f1")
+                with bench.measuring(f"put one file; cat, {name}"):
+                    kv.put(bench.node, b"/app/d%d/f2" % directory, bench.text().encode())
+                    run(":")
+                    run(f"cat app/d{directory}/f2")
+
+
+MAIN_PARTS = measure_publish, measure_sync, measure_mount
+ALL_PARTS = measure_publish, measure_history, measure_sync, measure_mount, measure_mount_options
+
+
+def measure(programs, directory, clock, count, size, unrelated, parts):
     """Returns {operation: Cost}. `programs` has the paths of raftd, raftfs and raftctl."""
     directory.mkdir()
     with servers.Node(programs["raftd"], directory, flags=[f"--memtable-bytes={64 << 20}"]) as node:
         servers.wait_version_raised([node])
-        bench = Bench(programs, node, clock, count, size)
-        measure_publish(bench)
-        measure_sync(bench)
-        measure_mount(bench)
+        bench = Bench(programs, node, clock, count, size, unrelated)
+        for measure_part in parts:
+            bench.age()
+            measure_part(bench)
         return bench.costs

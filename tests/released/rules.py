@@ -8,8 +8,9 @@ import tomllib
 HERE = pathlib.Path(__file__).resolve().parent
 RISE = 1.5
 SCALE = 10  # of the large job
-# A difference up to this size is never a fault. Numbers and times in messages vary in length.
-MARGINS = {"requests": 0, "revisions": 0, "sent": 200, "history": 100}
+# A difference up to this size is never a fault. Numbers and times in messages vary in length, and the member reads the
+# hosts' reports periodically.
+MARGINS = {"requests": 0, "revisions": 0, "sent": 200, "history": 100, "visits": 24, "records": 9}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -82,7 +83,7 @@ class CostException:
 class Excess:
     operation: str
     counter: str
-    rule: str  # "rise": against the release; "growth": against the usual size
+    rule: str  # "rise": against the release; "growth": against the usual size; "age": against fewer unrelated keys
     factor: float
     detail: str
 
@@ -119,17 +120,29 @@ def case_faults(results, exceptions):
                 yield f"{result.case} passes; delete its exception"
 
 
+def is_excess(counter, count, base):
+    return count >= RISE * base and count > base + MARGINS[counter]
+
+
 def excesses(operation, before, today, job_growth):
     """`before` and `today` each hold the counts at the usual size and at the large one."""
-    for counter, margin in MARGINS.items():
+    for counter in MARGINS:
         usual, large = (counts[counter] for counts in today)
         for rule, count, base, detail in (
             ("rise", usual, before[0][counter], f"{before[0][counter]} in the release, {usual} today"),
             ("rise", large, before[1][counter], f"{before[1][counter]} in the release, {large} today, at the large size"),
             ("growth", large, usual * job_growth, f"{usual} at the usual size, {large} at {SCALE} times that"),
         ):
-            if count >= RISE * base and count > base + margin:
+            if is_excess(counter, count, base):
                 yield Excess(operation, counter, rule, count / max(base, 1), detail)
+
+
+def age_excesses(operation, usual, aged):
+    """`aged` has the counts beside SCALE times as many unrelated keys and revisions."""
+    for counter in MARGINS:
+        if is_excess(counter, aged[counter], usual[counter]):
+            detail = f"{usual[counter]} usually, {aged[counter]} beside {SCALE} times as many unrelated keys and revisions"
+            yield Excess(operation, counter, "age", aged[counter] / max(usual[counter], 1), detail)
 
 
 def cost_faults(found, exceptions):

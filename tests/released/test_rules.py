@@ -88,6 +88,12 @@ def test_a_count_may_neither_rise_by_half_nor_outgrow_its_job(before, today, job
     assert [excess.rule for excess in excesses(before, today, job_growth)] == broken
 
 
+@pytest.mark.parametrize(("aged", "broken"), [(149, []), (150, ["age"])])
+def test_a_count_may_not_follow_unrelated_keys(aged, broken):
+    counts = (collections.Counter(records=count) for count in (100, aged))
+    assert [excess.rule for excess in rules.age_excesses("undo", *counts)] == broken
+
+
 def test_an_exception_for_a_cost_has_a_limit_and_must_be_needed():
     exception = CostException([], "cp", "requests", "rise", 2, "a reason")
     assert [bool(list(rules.cost_faults(excesses((4, 4), (n, n), 1), [exception]))) for n in (4, 8, 9)] == [True, False, True]
