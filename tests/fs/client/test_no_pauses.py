@@ -14,7 +14,6 @@ from conftest import read, write
 SLOWDOWN = 200  # of the mount's clock, so that its shortest pause takes 0.2 s
 
 
-@pytest.mark.benchmark
 @pytest.mark.parametrize("call", ["flock", "end a lease", "age", "watch"])
 def test_a_call_needs_no_timer(raftd, tmp_path, mount_on, clock, speed, call):
     def lock():
