@@ -312,6 +312,7 @@ void raft_fill_pull_response(struct raft *r);
 
 /* read.c */
 void raft_queue_read(struct raft *r, raft_id from, uint64_t context);
+void raft_on_read_request(struct raft *r, const struct raft_message *m);
 void raft_begin_read_round(struct raft *r);
 void raft_confirm_reads(struct raft *r);
 void raft_drop_reads(struct raft *r);

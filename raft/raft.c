@@ -183,7 +183,7 @@ static enum status on_request(struct raft *r, const struct raft_message *m)
             return ST_NO_LEADER;
         if (r->read_count >= READS_MAX)
             return ST_TOO_MANY_REQUESTS;
-        raft_queue_read(r, m->from, m->context);
+        raft_on_read_request(r, m);
         return ST_OK;
     default: /* RAFT_MSG_TRANSFER_LEADER */
         return r->role == RAFT_LEADER ? raft_transfer_leader(r, m->context) : ST_NO_LEADER;

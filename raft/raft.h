@@ -177,7 +177,7 @@ enum raft_message_type {
 struct raft_message {
     enum raft_message_type type;
     raft_id from, to;
-    raft_term term; /* of the sender; not looked at in READ_INDEX and TRANSFER_LEADER */
+    raft_term term; /* of the sender; READ_INDEX and TRANSFER_LEADER are accepted with any term */
     raft_term log_term;
     raft_index index;
     raft_index commit;

@@ -27,6 +27,67 @@ void raft_add_read_state(struct raft *r, uint64_t context, raft_index index)
     r->read_states[r->read_state_count++] = (struct raft_read_state){context, index};
 }
 
+static void send_read_index(struct raft *r, raft_id to, uint64_t context, raft_index index)
+{
+    struct raft_message *m = raft_emit(r, &r->out, RAFT_MSG_READ_INDEX_RESPONSE, to);
+
+    m->context = context;
+    m->index = index;
+}
+
+static bool is_quorum_with(const struct raft *r, raft_id other)
+{
+    bool counts[RAFT_MEMBERS_MAX];
+
+    if (PLANTED(direct_read_minority) && raft_conf_is_voter(&r->conf, other))
+        return true;
+    if (PLANTED(direct_read_learner) && raft_quorum_of(r->conf.voter_count) == 2 && !r->conf.outgoing_count)
+        return true;
+    for (unsigned i = 0; i < r->members.count; i++)
+        counts[i] = r->members.ids[i] == r->options.id || r->members.ids[i] == other;
+    if (PLANTED(direct_read_joint)) {
+        struct raft_conf incoming = r->conf;
+        incoming.outgoing_count = 0;
+        return raft_conf_has_quorum(&incoming, &r->members, counts);
+    }
+    return raft_conf_has_quorum(&r->conf, &r->members, counts);
+}
+
+/* The argument for each condition is under "Direct reads" in doc/design/raft.md. */
+static bool request_confirms_leader(const struct raft *r, const struct raft_message *m)
+{
+    if (m->term != r->term && !PLANTED(direct_read_other_term))
+        return false;
+    if (raft_log_term(&r->log, r->log.commit) != r->term && !PLANTED(direct_read_new_leader))
+        return false;
+    if (r->pending_conf > r->log.applied && !PLANTED(direct_read_during_change))
+        return false;
+    return is_quorum_with(r, m->from);
+}
+
+/* Returns whether appends bring the commit index to the member promptly. Otherwise its read would wait for the next heartbeat. */
+static bool gets_commit_promptly(const struct raft *r, raft_id id)
+{
+    int slot = raft_slot(r, id);
+
+    return slot >= 0 && r->progress[slot].state == RAFT_REPLICATE && !raft_get_link(r, id).is_slow;
+}
+
+void raft_on_read_request(struct raft *r, const struct raft_message *m)
+{
+    bool is_direct = gets_commit_promptly(r, m->from) && request_confirms_leader(r, m);
+
+    if (!is_direct) {
+        raft_queue_read(r, m->from, m->context);
+        return;
+    }
+    send_read_index(r, m->from, m->context, r->log.commit);
+    if (PLANTED(direct_read_confirms_others) && r->read_count) {
+        r->progress[raft_slot(r, m->from)].read_round = r->read_round;
+        raft_confirm_reads(r);
+    }
+}
+
 /*
  * All reads that came since the last round share the next. A leader that has not committed in its term does not know
  * the commit index yet (Raft 8): they wait.
@@ -72,9 +133,7 @@ void raft_confirm_reads(struct raft *r)
         if (read->from == r->options.id) {
             raft_add_read_state(r, read->context, read->index);
         } else {
-            struct raft_message *m = raft_emit(r, &r->out, RAFT_MSG_READ_INDEX_RESPONSE, read->from);
-            m->context = read->context;
-            m->index = read->index;
+            send_read_index(r, read->from, read->context, read->index);
         }
     }
     r->read_count -= done;

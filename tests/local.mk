@@ -241,7 +241,7 @@ misuse: raftd/raftd
 HUNT_SECONDS = 600
 planted-bugs: tests/sim/test_sim test_alone test_cluster_version test_compact test_compare test_generator test_lease_expiry test_live_size \
 	test_membership test_mvcc_damage test_mvcc_transfer test_raft_flow test_raft_lost_log test_raft_partition test_raft_snapshot \
-	test_rollback test_snapshot test_snapshot_trust
+	test_rollback test_snapshot test_snapshot_trust tests/scenarios/run
 	$(srcdir)/tests/sim/hunt tests/sim/test_sim $(HUNT_SECONDS)
 .PHONY: planted-bugs
 dist_noinst_SCRIPTS += tests/sim/hunt tests/sim/test_few_seeds.sh

@@ -297,10 +297,16 @@ static void check_memory(const struct core_watch *w, const struct raft_message *
 
 /* ---- reads: thesis 6.4 ---- */
 
-static void note_read(struct core_watch *w, raft_id from, uint64_t context)
+static void note_read(struct core_watch *w, raft_id from, uint64_t context, raft_term term)
 {
+    struct rule_read read = {.from = from, .context = context, .round = w->round, .term = term};
+
+    /* Two copies of a request are one read, and the later copy may get its response first. */
+    for (size_t i = 0; from != w->core->options.id && i < w->read_count; i++)
+        if (w->reads[i].from == from && w->reads[i].context == context)
+            read = w->reads[i];
     w->reads = mem_grow(w->reads, &w->read_cap, w->read_count + 1, sizeof *w->reads);
-    w->reads[w->read_count++] = (struct rule_read){.from = from, .context = context, .round = w->round};
+    w->reads[w->read_count++] = read;
 }
 
 /* raft.h: each attempt has a context of its own, or answers to a lost one count for those who asked later (etcd 21399). */
@@ -329,7 +335,7 @@ static struct rule_read take_read(struct core_watch *w, raft_id from, uint64_t c
 
 /*
  * A read index is an entry of the leader's term. The leader returns it only after a quorum has responded to a heartbeat that was sent
- * after the request. This check counts the messages itself.
+ * after the request. The sender of the request counts too, if it was in that term. This check counts the messages itself.
  */
 static void check_read_point(struct core_watch *w, raft_id from, uint64_t context, raft_index index)
 {
@@ -338,7 +344,7 @@ static void check_read_point(struct core_watch *w, raft_id from, uint64_t contex
     bool answered[WORLD_NODES_MAX];
 
     for (unsigned i = 0; i < WORLD_NODES_MAX; i++)
-        answered[i] = i == w->number || w->answered[i] > read.round;
+        answered[i] = i == w->number || w->answered[i] > read.round || (i + 1 == from && read.term == core->term);
     SIM_CHECK(core_rules_is_quorum(&core->conf, answered),
               "read index: member %u responds in term %llu, and no quorum has confirmed its leadership since the request", w->number,
               NUMBER(core->term));
@@ -353,7 +359,7 @@ void core_rules_on_own_read(struct core_rules *r, unsigned number, uint64_t cont
 
     note_leader(r, w);
     if (w->core->role == RAFT_LEADER)
-        note_read(w, w->core->options.id, context);
+        note_read(w, w->core->options.id, context, w->core->term);
 }
 
 void core_rules_on_own_read_point(struct core_rules *r, unsigned number, uint64_t context, raft_index index)
@@ -606,7 +612,7 @@ void core_rules_on_receive(struct core_rules *r, unsigned number, const struct r
     if (w->core->role != RAFT_LEADER)
         return;
     if (m->type == RAFT_MSG_READ_INDEX)
-        note_read(w, m->from, m->context);
+        note_read(w, m->from, m->context, m->term);
     if (m->type == RAFT_MSG_HEARTBEAT_RESPONSE && m->term == w->core->term)
         note_heartbeat_response(w, m);
 }

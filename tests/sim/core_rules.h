@@ -21,6 +21,7 @@ struct rule_entry {
 struct rule_read {
     raft_id from;
     uint64_t context, round;
+    raft_term term; /* of the request */
 };
 
 #define STREAM_APPENDS_MAX 16 /* more than any run allows in flight */
