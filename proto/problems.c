@@ -23,6 +23,9 @@ const struct problem_type problem_types[PROBLEM_COUNT] = {
         "new keys are rejected, because their memory has run out on", MEMORY_REMEDY},
     [PROBLEM_CERTIFICATE_EXPIRED] = {"certificate_expired", SEVERITY_CRITICAL, SCOPE_CLUSTER,
         "a certificate has expired on", "Run raftctl renew there, or install a new certificate from your own CA."},
+    [PROBLEM_MEMBER_AHEAD] = {"member_ahead", SEVERITY_WARNING, SCOPE_CLUSTER,
+        "the leader runs on an older copy of its data, and lacks writes that were committed on",
+        "Stop raftd there, and keep its data, which may be the only copy. Then choose which writes to keep (doc/guide/members.md)."},
     [PROBLEM_MEMBER_DOWN] = {"member_down", SEVERITY_WARNING, SCOPE_CLUSTER,
         "no response from",
         "Start raftd there, or repair the network. After an address change, run raftctl member move there. "

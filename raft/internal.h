@@ -114,6 +114,7 @@ struct progress {
     bool active;            /* heard from in the last election_ticks */
     bool unfit;             /* it said last that it could not take the lead */
     bool denies_match;      /* it has rejected an entry that it had acknowledged */
+    raft_index ahead;       /* it has committed this entry, which the leader lacks; 0: none */
     struct setbacks setbacks;
     unsigned silent;        /* ticks since then, of a leader */
     raft_index lacks;       /* RAFT_PROBE: it said that it does not hold this entry of ours; 0: none */
@@ -183,6 +184,7 @@ struct raft {
     raft_index everywhere;    /* what every member holds, as the leader last said */
     raft_id transferee;
     raft_term led;               /* the last term in which we led; progress is of that term */
+    raft_index term_start;       /* leader: the first entry of its term */
     raft_index mute_until;       /* leader: what is to be stored before anybody hears of its term (raft/leader.c) */
     struct raft_entry **kept;    /* proposals that came too late for it: for the next leader */
     size_t kept_count, kept_cap, kept_bytes;
@@ -277,6 +279,11 @@ void raft_fill_appends(struct raft *r);
 /* Counts one tick for each member that is behind. */
 void raft_watch_progress(struct raft *r);
 bool raft_is_stuck(const struct raft *r, unsigned slot);
+
+/* ahead.c */
+bool raft_is_ahead(const struct raft *r, raft_id id);
+/* Returns whether the acknowledged index is one of this leader's log. Otherwise the member may be ahead. */
+bool raft_validate_ack(const struct raft *r, struct progress *p, raft_index index);
 
 /* follower.c */
 /* Entries come from outside: indexes in sequence, terms that never fall and are not of the future. */

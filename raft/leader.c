@@ -61,6 +61,7 @@ void raft_become_leader(struct raft *r)
     /* Only an entry of its own term lets a leader know what is committed. Raft 8 */
     st = raft_append_proposals(r, &no_op, 1);
     INVARIANT(st == ST_OK);
+    r->term_start = no_op->index;
     r->mute_until = was_elected_alone(r) && !PLANTED(lone_leader_speaks) ? no_op->index : 0;
     raft_entry_unref(no_op);
 }
@@ -205,6 +206,8 @@ static void announce_snapshot(struct raft *r, struct progress *p, raft_id to)
 
     if (!p->active)
         return; /* nobody there to take it */
+    if (p->ahead)
+        return; /* it may have the only copy of some writes */
     m = raft_emit(r, &r->out, RAFT_MSG_SNAPSHOT, to);
     m->index = r->log.applied;
     m->log_term = raft_log_term(&r->log, r->log.applied);
@@ -347,8 +350,8 @@ void raft_on_append_response(struct raft *r, const struct raft_message *m)
         on_rejected(r, p, m);
         return;
     }
-    if (m->index > raft_log_last(&r->log))
-        return; /* nobody holds what was never written */
+    if (!raft_validate_ack(r, p, m->index))
+        return;
     news = raft_progress_accept(p, m->index);
     if (p->state == RAFT_PROBE && (news || p->match == m->index))
         raft_progress_replicate(p);

@@ -3,6 +3,7 @@ noinst_LIBRARIES += libraft.a
 raft_libs = libraft.a $(common_libs)
 libraft_a_SOURCES = \
 	raft/advance.c \
+	raft/ahead.c \
 	raft/conf.c \
 	raft/conf_change.c raft/conf_change.h \
 	raft/election.c \

@@ -501,7 +501,8 @@ enum status raft_get_progress(const struct raft *r, raft_id id, struct raft_prog
                                            p->inflight_count,
                                            p->active,
                                            p->unfit,
-                                           raft_is_stuck(r, (unsigned)slot)};
+                                           raft_is_stuck(r, (unsigned)slot),
+                                           p->ahead != 0};
     return ST_OK;
 }
 

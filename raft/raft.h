@@ -172,6 +172,11 @@ enum raft_message_type {
     RAFT_MSG_RECEIPT = 51,             /* index: the bytes received on this connection */
     /* From the leader or former leader of `term` to a voter (raft_get_reminder). */
     RAFT_MSG_REMINDER = 52,            /* index, log_term: the last entry that the voter has acknowledged; log_term 0: compacted */
+    /* From the leader to a member whose log it has not matched (raft_get_log_check). */
+    RAFT_MSG_TERM_START = 53,          /* index: the first entry of the leader's term, which is committed */
+    RAFT_MSG_AHEAD_NOTICE = 54,        /* index: the leader lacks this entry, which the member has committed */
+    /* From a member that has found that out itself, to the leader. */
+    RAFT_MSG_AHEAD_REPORT = 55,        /* index: the member's commit index */
 };
 
 struct raft_message {
@@ -357,6 +362,7 @@ struct raft_progress {
     bool active; /* heard from in the last election_ticks */
     bool unfit;  /* it said last that it could not take the lead */
     bool is_stuck; /* it lacks entries, and has come no nearer for several election timeouts */
+    bool is_ahead; /* it has committed entries that this leader lacks */
 };
 enum status raft_get_progress(const struct raft *r, raft_id id, struct raft_progress *ret_progress);
 
@@ -368,6 +374,12 @@ bool raft_should_make_way(const struct raft *r);
 bool raft_get_reminder(const struct raft *r, raft_id id, struct raft_message *ret_message);
 /* Returns whether the message proves that this voter has lost entries that it acknowledged. The owner must then stop it for good. */
 bool raft_proves_loss(const struct raft *r, const struct raft_message *m);
+/* Returns whether a message must precede this leader's heartbeat to a member, so that the member notices if it is ahead. */
+bool raft_get_log_check(const struct raft *r, raft_id id, struct raft_message *ret_message);
+/* Returns whether the message proves that its sender leads without entries that this member has committed. Do not step it then. */
+bool raft_proves_ahead(const struct raft *r, const struct raft_message *m);
+/* Records that a member has committed the entry at `index`, which this leader lacks. It then gets no read index and no snapshot. */
+void raft_note_ahead(struct raft *r, raft_id id, raft_index index);
 
 /* The lowest index that every member is known to hold: on a leader from its progress, on followers the most that one ever said. */
 raft_index raft_match_min(const struct raft *r);

@@ -29,8 +29,11 @@ void raft_add_read_state(struct raft *r, uint64_t context, raft_index index)
 
 static void send_read_index(struct raft *r, raft_id to, uint64_t context, raft_index index)
 {
-    struct raft_message *m = raft_emit(r, &r->out, RAFT_MSG_READ_INDEX_RESPONSE, to);
+    struct raft_message *m;
 
+    if (raft_is_ahead(r, to))
+        return;
+    m = raft_emit(r, &r->out, RAFT_MSG_READ_INDEX_RESPONSE, to);
     m->context = context;
     m->index = index;
 }

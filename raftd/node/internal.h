@@ -45,6 +45,7 @@ struct node {
     LIST_HEAD(, backup) backups; /* in progress */
 
     struct advance *advance;
+    struct ahead *ahead;
     struct applying *applying;
     struct requests *requests;
     struct clocks *clocks;

@@ -14,6 +14,7 @@ libnode_a_SOURCES = \
 	raftd/node/compaction/space_monitor.c raftd/node/compaction/space_monitor.h \
 	raftd/node/compaction/space_pressure.c raftd/node/compaction/space_pressure.h \
 	raftd/node/core/advance.c raftd/node/core/advance.h \
+	raftd/node/core/ahead.c raftd/node/core/ahead.h \
 	raftd/node/core/apply_control.c raftd/node/core/apply_control.h \
 	raftd/node/core/clocks.c raftd/node/core/clocks.h \
 	raftd/node/core/context.c \

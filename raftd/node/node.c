@@ -12,6 +12,7 @@
 #include "raftd/node/compaction/kept_hashes.h"
 #include "raftd/node/compaction/space_monitor.h"
 #include "raftd/node/core/advance.h"
+#include "raftd/node/core/ahead.h"
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/core/clocks.h"
 #include "raftd/node/core/requests.h"
@@ -33,6 +34,7 @@
 static void allocate_subjects(struct node *n)
 {
     n->advance = mem_zero(sizeof *n->advance);
+    n->ahead = mem_zero(sizeof *n->ahead);
     n->applying = mem_zero(sizeof *n->applying);
     n->requests = mem_zero(sizeof *n->requests);
     n->clocks = mem_zero(sizeof *n->clocks);
@@ -51,7 +53,8 @@ static void allocate_subjects(struct node *n)
 static void free_subjects(struct node *n)
 {
     void *subjects[] = {n->applying,    n->requests,  n->clocks,    n->disk,  n->commit_marks, n->lessor,   n->compaction,
-                        n->kept_hashes, n->snapshots, n->comparing, n->scrub, n->upgrade,      n->rollback, n->advance};
+                        n->kept_hashes, n->snapshots, n->comparing, n->scrub, n->upgrade,      n->rollback, n->advance,
+                        n->ahead};
 
     for (size_t i = 0; i < sizeof subjects / sizeof *subjects; i++)
         free(subjects[i]);
@@ -152,6 +155,9 @@ void node_step(struct node *n, const struct raft_message *m)
         return; /* the disk does not keep up */
     if (members_is_removed(&n->state.members, m->from))
         return; /* for good: whatever it is after */
+    ahead_on_message(n, m);
+    if (ahead_is_stopping(n))
+        return;
     if (m->type == RAFT_MSG_PROPOSE_REFUSED) {
         changes_on_refused(n, m);
         return;
@@ -252,6 +258,7 @@ int64_t node_tick(struct node *n, int64_t now_ns)
     while (n->next_tick_ns <= now_ns) {
         stall_on_tick(n);
         renewals_on_tick(n);
+        ahead_on_tick(n);
         advance_on_tick(n);
         fitness_on_tick(n);
         raft_tick(n->raft);

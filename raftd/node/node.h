@@ -203,7 +203,7 @@ struct node_options {
     void (*damaged_fn)(void *arg);
     /*
      * This voter lacks entries that it has acknowledged to `leader`, and must never vote again. With `is_intact`, the leader lacks entries
-     * that this voter has committed. Does not return. May be NULL.
+     * that this member has committed. Does not return. May be NULL.
      */
     void (*reverted_fn)(void *arg, uint64_t leader, bool is_intact);
     /* Receives events for logs and metrics. May be NULL. */

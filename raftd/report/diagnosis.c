@@ -83,6 +83,12 @@ static Raftfs__MemberReport *find_leader(const Raftfs__ClusterReport *r)
     return leader;
 }
 
+/* Returns whether the member has committed entries that the leader lacks. `leader` may be NULL. */
+static bool is_ahead_of(const Raftfs__MemberReport *m, const Raftfs__MemberReport *leader)
+{
+    return leader && leader->summary && report_has_text(leader->summary->ahead_members, leader->summary->n_ahead_members, m->id);
+}
+
 static const Raftfs__FollowerProgress *find_progress(const Raftfs__MemberSummary *leader, const char *id)
 {
     for (size_t i = 0; leader && i < leader->n_followers; i++)
@@ -165,9 +171,10 @@ static void derive_cluster_state(struct arena *a, Raftfs__ClusterReport *r)
 
     for (size_t i = 0; i < r->n_members; i++) {
         const Raftfs__MemberSummary *s = r->members[i]->summary;
-        if (s)
-            add_to_totals(r, s);
-        if (s && s->commit_index > commit_index)
+        if (!s || is_ahead_of(r->members[i], leader))
+            continue;
+        add_to_totals(r, s);
+        if (s->commit_index > commit_index)
             commit_index = s->commit_index;
     }
     for (size_t i = 0; i < r->n_members; i++)
@@ -224,6 +231,11 @@ static bool check_expiring(const struct subject *s)
     return true;
 }
 
+static bool check_ahead(const struct subject *s)
+{
+    return is_ahead_of(s->member, report_find_member(s->report, s->report->leader));
+}
+
 static bool check_down(const struct subject *s)
 {
     buf_append_text(s->detail, s->member->state);
@@ -260,6 +272,8 @@ static bool check_lag(const struct subject *s)
 {
     bool has_known_cause = !is_up(s->member) || s->summary->is_disk_stalled || is_full(s->report, s->member);
 
+    if (check_ahead(s))
+        return false;
     if (s->member->is_stuck && !has_known_cause) {
         buf_append_text(s->detail, "no progress");
         return true;
@@ -373,6 +387,7 @@ static const struct rule {
     {PROBLEM_ALARM_NOSPACE, check_no_space},
     {PROBLEM_INDEX_FULL, check_index_full},
     {PROBLEM_CERTIFICATE_EXPIRED, check_expired},
+    {PROBLEM_MEMBER_AHEAD, check_ahead},
     {PROBLEM_MEMBER_DOWN, check_down},
     {PROBLEM_MEMBER_UNCHECKED, check_unknown},
     {PROBLEM_REPLICA_CORRUPT, check_corrupt_replica},
@@ -466,7 +481,7 @@ static bool has_problem(const Raftfs__ClusterReport *r, const Raftfs__MemberRepo
 /* Returns whether the member is a voter that would vote, and acknowledge a new entry in time if it had the space. */
 static bool keeps_up(const Raftfs__ClusterReport *r, const Raftfs__MemberReport *m)
 {
-    static const enum problem_id disabling[] = {PROBLEM_ALARM_CORRUPT, PROBLEM_MEMBER_WITHOUT_LEADER,
+    static const enum problem_id disabling[] = {PROBLEM_ALARM_CORRUPT, PROBLEM_MEMBER_WITHOUT_LEADER, PROBLEM_MEMBER_AHEAD,
                                                 PROBLEM_DISK_STALLED,  PROBLEM_MEMBER_RECOVERING,
                                                 PROBLEM_SLOW_LINK,     PROBLEM_MEMBER_LAGGING};
     const Raftfs__MemberReport *reporter = report_find_member(r, r->reporter);

@@ -10,7 +10,11 @@ static void add_followers(const struct node *n, uint64_t self, struct arena *a, 
         uint64_t id = members->list[i].id;
         struct raft_progress progress;
         Raftfs__FollowerProgress *f;
-        if (id == self || node_get_progress(n, id, &progress) != ST_OK || !progress.active)
+        if (id == self || node_get_progress(n, id, &progress) != ST_OK)
+            continue;
+        if (progress.is_ahead)
+            report_append_text(a, &s->ahead_members, &s->n_ahead_members, report_id(a, id));
+        if (!progress.active)
             continue;
         f = s->followers[s->n_followers++] = arena_alloc(a, sizeof *f);
         raftfs__follower_progress__init(f);

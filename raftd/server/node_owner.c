@@ -315,7 +315,8 @@ static void on_reverted(void *arg, uint64_t leader, bool is_intact)
     if (is_intact) {
         log_error("cluster.leader_reverted",
                   "the leader lacks committed writes, because other voters run on older copies of their data; keep this member's data, "
-                  "which may be the only copy of those writes (doc/guide/members.md) leader=%" PRIx64,
+                  "which may be the only copy of those writes; to keep them, stop all members and start this one with "
+                  "--force-new-cluster; to drop them, move its data aside and replace it (doc/guide/members.md) leader=%" PRIx64,
                   leader);
         _exit(service_status_of_lost_data());
     }

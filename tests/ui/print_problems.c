@@ -78,6 +78,7 @@ static void cause(enum problem_id id, Raftfs__ClusterReport *r, Raftfs__MachineR
     case PROBLEM_INDEX_FULL: s->index_bytes = 100; break;
     case PROBLEM_CERTIFICATE_EXPIRED: s->certificate_expiry_time = NOW_S; break;
     case PROBLEM_MEMBER_DOWN: lose(m, STATE_UNREACHABLE); break;
+    case PROBLEM_MEMBER_AHEAD: report_append_text(&arena, &leader->ahead_members, &leader->n_ahead_members, m->id); break;
     case PROBLEM_MEMBER_UNCHECKED: lose(m, STATE_UNKNOWN); break;
     case PROBLEM_REPLICA_CORRUPT: m->role = text(ROLE_REPLICA); report_append_text(&arena, &m->alarms, &m->n_alarms, "CORRUPT"); break;
     case PROBLEM_MEMBER_UNSTARTED: lose(m, STATE_UNREACHABLE); m->name = text(""); break;

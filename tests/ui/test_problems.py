@@ -29,7 +29,7 @@ SIDE_EFFECTS = {"no_quorum": {("member_down", "warning")}, "hosts_outdated": {("
 ONLY_MISSING = {"hosts_missing", "hosts_outdated"}
 # With these problems of the third member, the first is needed for the quorum.
 COST_A_VOTER = """no_quorum no_leader alarm_corrupt alarm_nospace member_down member_unchecked member_unstarted member_without_leader
-peer_link_down disk_stalled member_recovering slow_link member_lagging replica_corrupt learner_not_promoted"""
+peer_link_down disk_stalled member_recovering slow_link member_lagging replica_corrupt learner_not_promoted member_ahead"""
 PERMISSION_DENIED = 7
 
 

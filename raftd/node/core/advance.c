@@ -2,6 +2,7 @@
 #include "raftd/node/core/advance.h"
 
 #include "common/planted.h"
+#include "raftd/node/core/ahead.h"
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/internal.h"
 
@@ -87,22 +88,29 @@ bool advance_can_renew_leases(const struct node *n)
 
 void advance_send_heartbeat(const struct node *n, const struct raft_message *m)
 {
-    struct raft_message copy = *m;
+    struct raft_message copy = *m, check;
 
+    if (raft_get_log_check(n->raft, m->to, &check))
+        n->options.send_fn(n->options.arg, &check);
     copy.hint_term = n->advance->leader_flags;
     n->options.send_fn(n->options.arg, &copy);
+}
+
+static void on_loss(struct node *n, const struct raft_message *m)
+{
+    /* A revert loses committed entries, and never changes one. So if a committed entry differs, the leader's is wrong. */
+    if (m->type == RAFT_MSG_REMINDER && m->index <= status_of(n).hard.commit)
+        ahead_on_proof(n, m->from);
+    else if (node_accepts_proof(n, m->from))
+        n->options.reverted_fn(n->options.arg, m->from, false);
 }
 
 void advance_on_message(struct node *n, const struct raft_message *m)
 {
     const struct raft_status st = status_of(n);
-    /* A revert loses committed entries, and never changes one. So if a committed entry differs, the leader's is wrong. */
-    bool is_intact = m->type == RAFT_MSG_REMINDER && m->index <= st.hard.commit;
 
-    /* --force-new-cluster drops acknowledged entries on purpose. A replica has never led, so it cannot know of any. */
-    if (raft_proves_loss(n->raft, m) && n->options.reverted_fn && !n->options.force_new_cluster &&
-        !members_is_replica(&n->state.members, m->from))
-        n->options.reverted_fn(n->options.arg, m->from, is_intact);
+    if (raft_proves_loss(n->raft, m))
+        on_loss(n, m);
     if (m->type == RAFT_MSG_HEARTBEAT && m->term >= st.hard.term)
         n->advance->leader_flags = m->hint_term;
 }

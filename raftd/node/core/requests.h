@@ -24,7 +24,7 @@ struct node_request {
     struct raft_entry *change;              /* a membership change */
     raft_term term;                         /* in which Raft last accepted it */
     int64_t taken_ns;                       /* when Raft last accepted it */
-    raft_index index;                       /* a read: its read index, once known */
+    raft_index index;                       /* a read: the commit index at its request, and then its read index */
     uint64_t read_context;                  /* a read: of the first ReadIndex request that was sent for it */
     raft_id heir;                           /* a leadership transfer: the transferee */
     int64_t lease;                          /* a lease request: the lease ID */

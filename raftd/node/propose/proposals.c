@@ -7,6 +7,7 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "proto/staging.h"
+#include "raftd/node/core/ahead.h"
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/core/clocks.h"
 #include "raftd/node/core/requests.h"
@@ -167,13 +168,17 @@ static struct node_request *next_startable(struct node_request *r, bool has_back
     return r;
 }
 
-static void attach_reads(struct requests *q, bool has_backlog)
+static void attach_reads(struct node *n, bool has_backlog)
 {
+    struct requests *q = n->requests;
     struct node_request *r, *next = TAILQ_FIRST(&q->reading);
+    struct raft_status st;
 
+    raft_get_status(n->raft, &st);
     while ((r = next_startable(next, has_backlog))) {
         next = TAILQ_NEXT(r, link);
         r->read_context = q->read_context;
+        r->index = st.hard.commit;
         request_move(&q->asked, r);
     }
 }
@@ -186,7 +191,7 @@ static void send_reads(struct node *n)
 
     if (q->read_context && n->now_ns < q->read_retry_at_ns) {
         if (PLANTED(read_joins_attempt))
-            attach_reads(q, false);
+            attach_reads(n, false);
         return;
     }
     if (TAILQ_EMPTY(&q->reading) && TAILQ_EMPTY(&q->asked)) {
@@ -203,7 +208,7 @@ static void send_reads(struct node *n)
         return;
     }
     q->read_retry_at_ns = n->now_ns + READ_RETRY_NS;
-    attach_reads(q, has_backlog);
+    attach_reads(n, has_backlog);
 }
 
 void requests_send_expiries(struct node *n)
@@ -284,6 +289,11 @@ void requests_on_read_state(struct node *n, const struct raft_read_state *state)
         return; /* the request was sent before a restart */
     if (state->context == q->read_context)
         q->read_context = 0;
-    while ((r = TAILQ_FIRST(&q->asked)) && r->read_context <= state->context)
+    while ((r = TAILQ_FIRST(&q->asked)) && r->read_context <= state->context) {
+        if (state->index < r->index) /* a read index covers all that was committed before the request */
+            ahead_on_proof(n, n->last_status.leader);
+        if (state->index < r->index || ahead_is_stopping(n))
+            return;
         await_index(q, r, r->skips_expiries ? state->index : lessor_read_index(n, state->index));
+    }
 }

@@ -13,6 +13,7 @@
 #include "proto/wire_read.h"
 #include "raftd/node/compaction/compaction.h"
 #include "raftd/node/compaction/space_monitor.h"
+#include "raftd/node/core/ahead.h"
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/core/requests.h"
 #include "raftd/node/disk/disk.h"
@@ -679,6 +680,8 @@ void receiver_on_message(struct node *n, const struct snapshot_message *m)
     struct snapshot_receiver *r = n->snapshots->receiver;
     bool known = r && r->transfer == m->transfer && r->from == m->from && r->term == m->term;
 
+    if (ahead_is_stopping(n))
+        return;
     if (!known && m->type == SNAPSHOT_OFFER) {
         receiver_begin(n, m);
         return;

@@ -19,6 +19,7 @@ from conftest import SteppedCluster, leader_id_of, refused, terms
 from waiting import wait_until
 
 RELEASE_0_7 = "211a34f"
+RELEASE_0_8 = "9b0bbb1"
 STATUS_ERRORS = 8  # the field of StatusResponse
 
 
@@ -49,6 +50,12 @@ def copy_data(node, target):
     node.resume()
 
 
+def put_back(node):
+    node.kill9()
+    node.wipe()
+    node.data_dir.with_suffix(".old").rename(node.data_dir)
+
+
 def revert(cluster, count):
     """Returns the leader, and stopped followers whose data lacks the last write."""
     settle(cluster)
@@ -60,9 +67,7 @@ def revert(cluster, count):
     kv.put(leader, b"key", b"new")
     settle(cluster)
     for node in victims:
-        node.kill9()
-        node.wipe()
-        node.data_dir.with_suffix(".old").rename(node.data_dir)
+        put_back(node)
     return leader, victims
 
 
@@ -106,22 +111,81 @@ def test_two_reverted_voters_stop_after_the_leader_has_stepped_down(stepped_clus
     assert kv.get(leader, b"key") == b"new"
 
 
-@pytest.mark.full
-def test_the_intact_voter_is_not_blamed_when_reverted_voters_have_elected_a_leader(stepped_cluster):
-    intact, victims = revert(stepped_cluster, 2)
-    intact.kill9()
-    for node in victims:
-        node.start(wait=False)
-    stepped_cluster.wait_ready(victims)
-    intact.start(wait=False)
-    wait_until("the leader's log overtakes it", lambda: kv.put(victims[0], b"other", b"value") and not intact.is_running())
-    assert members.wait_ended(intact) == 1
-    assert "event=cluster.leader_reverted" in intact.log_path.read_text()
-    assert not (intact.data_dir / "member/reverted").exists()
-    for node in victims:
+def restart(cluster, nodes):
+    for node in cluster:
         node.kill9()
-    force_new_cluster(intact)
-    assert kv.get(intact, b"key") == b"new"
+    for node in nodes:
+        node.start(wait=False)
+    cluster.wait_ready(nodes)
+
+
+def restore_uneven_copies(cluster, elections):
+    """Returns a stopped member with the newest copy. The others run on copies from before that many elections, and have written."""
+    newest, *others = cluster
+    settle(cluster)
+    for node in others:
+        copy_data(node, node.data_dir.with_suffix(".old"))
+    for _ in range(elections):
+        restart(cluster, cluster.nodes)
+    for _ in range(20):
+        kv.put(newest, b"key", b"only copy")
+    for node in others:
+        put_back(node)
+    restart(cluster, others)
+    kv.put(others[0], b"key", b"current")
+    return newest
+
+
+def assert_exits_as_ahead(cluster, node):
+    def has_exited():
+        with contextlib.suppress(OSError, h2c.CallFailed):
+            pytest.fail(f"a linearizable read returns {kv.get(node, b'key')}")
+        return not node.is_running()
+
+    node.start(wait=False)
+    with cluster.ticking():
+        wait_until("it exits", has_exited)
+    assert members.wait_ended(node) == 1
+    assert "event=cluster.leader_reverted" in node.log_path.read_text()
+    assert not (node.data_dir / "member/reverted").exists()
+
+
+@pytest.mark.parametrize(
+    ("elections", "writes"), [(0, 0), (1, 0), (2, 0), (0, 300)], ids=["earlier term", "same term", "later term", "compacted"]
+)
+def test_a_member_ahead_of_its_leader_serves_nothing_and_keeps_its_data(raftd, tmp_path, elections, writes):
+    with SteppedCluster(raftd, 3, tmp_path, ["--snapshot-count=50", "--snapshot-catchup-entries=5"]) as cluster:
+        newest = restore_uneven_copies(cluster, elections)
+        leader = cluster.leader()
+        for _ in range(writes):
+            kv.put(leader, b"other", b"value")
+        cluster.wait_idle()
+        for _ in range(2):
+            assert_exits_as_ahead(cluster, newest)
+        wait_problem(cluster, cluster.followers()[0], "member_ahead", newest.name)
+        assert leader.is_leader() and kv.get(leader, b"key") == b"current"
+        for node in cluster:
+            node.kill9()
+        force_new_cluster(newest)
+        assert kv.get(newest, b"key") == b"only copy"
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("elections", [0, 1])
+def test_a_member_ahead_of_a_leader_of_the_last_release_serves_nothing(raftd, tmp_path, elections):
+    with SteppedCluster(releases.program("raftd", RELEASE_0_8), 3, tmp_path) as cluster:
+        newest = restore_uneven_copies(cluster, elections)
+        newest.program = raftd
+        assert_exits_as_ahead(cluster, newest)
+
+
+@pytest.mark.full
+def test_a_member_of_the_last_release_that_is_ahead_is_named_and_gets_no_read_index(stepped_cluster):
+    newest = restore_uneven_copies(stepped_cluster, 0)
+    newest.program = releases.program("raftd", RELEASE_0_8)
+    newest.start(wait=False)
+    assert wait_problem(stepped_cluster, stepped_cluster[1], "member_ahead", newest.name)["failures_tolerated"] == 0
+    stepped_cluster.assert_time_out(newest, (kv.RANGE, kv.get_message(b"key")))
 
 
 @pytest.mark.full
