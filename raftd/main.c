@@ -31,6 +31,22 @@ static void tell_warnings(const struct conf *c)
     }
 }
 
+/* The storage modules name the file and the cause. The way out is the same for all of their errors. */
+static void report_failed_start(const struct conf *c, enum status st, const struct error *error)
+{
+    struct buf line = {0};
+
+    buf_append_text(&line, error->text);
+    if (st == ST_CORRUPT)
+        buf_printf(&line, " (in %s; for recovery, see doc/guide/backup.md)", c->data_dir);
+    else if (st == ST_IO || st == ST_NO_SPACE)
+        buf_append_text(&line, " (see \"A member does not start\" in doc/guide/troubleshooting.md)");
+    if (logging_is_redirected())
+        log_error("server.start_failed", "%s", buf_text(&line));
+    fprintf(stderr, "raftd: %s\n", buf_text(&line));
+    buf_fini(&line);
+}
+
 int main(int argc, char **argv)
 {
     static struct conf conf;
@@ -68,12 +84,7 @@ int main(int argc, char **argv)
     if (st == ST_OK)
         st = server_open(&conf, &server, &error);
     if (st != ST_OK) {
-        if (logging_is_redirected())
-            log_error("server.start_failed", "%s", error.text);
-        fprintf(stderr, "raftd: %s", error.text);
-        if (st == ST_CORRUPT)
-            fprintf(stderr, " (in %s; for recovery, see doc/guide/backup.md)", conf.data_dir);
-        fputc('\n', stderr);
+        report_failed_start(&conf, st, &error);
         conf_fini(&conf);
         return st == ST_OTHER_INCARNATION ? service_status_of_lost_data() : 1;
     }

@@ -63,6 +63,8 @@ static void check_small_files(struct checker *c)
 
     check_local_file(c, "voters", voters_load(&c->dir.voters, c->dir.member_fd, &why), &why);
     check_local_file(c, "met", met_load(&met, c->dir.member_fd, &why), &why);
+    if (c->dir.is_reverted)
+        report(c, "member", "reverted", "the file member/reverted keeps raftd from starting");
 }
 
 /* ---- store ---- */
@@ -150,8 +152,10 @@ static void check_files(struct checker *c)
 static const char *recovery_advice(const struct checker *c)
 {
     if (c->is_irreplaceable)
-        return "restore the corrupt file from a copy, or remove this member and add it again with an empty data directory (other members "
-               "do not have that file)";
+        return "restore the corrupt file from a copy (other members do not have it). If the others have a quorum, you can instead remove "
+               "this member and add it again; otherwise keep this directory, and see \"Corruption\" in doc/guide/backup.md";
+    if (c->dir.is_reverted)
+        return "keep this directory, and run raftctl member replace; without a quorum, see \"Lost quorum\" in doc/guide/backup.md";
     if (c->dir.voters.count >= HEALING_MEMBERS_MIN)
         return "start raftd while the other members are running; it quarantines the corrupt files and fetches the data from the leader";
     if (c->dir.voters.count > 1)
@@ -182,5 +186,7 @@ enum status check_data(const char *path, struct error *ret_error)
     if (c.read_status != ST_OK)
         return error_set(ret_error, c.read_status,
                          "%s: the check is incomplete because some files are unreadable; fix the errors above and run it again", path);
+    if (c.dir.is_reverted)
+        return error_set(ret_error, ST_OTHER_INCARNATION, "%s: " STORAGE_REVERTED_TEXT, path);
     return st == ST_OK ? ST_OK : error_set(ret_error, st, "%s", why.text);
 }

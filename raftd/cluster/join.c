@@ -52,7 +52,9 @@ static enum status refuse_other_incarnation(uint64_t id, struct error *ret_error
 {
     return error_set(ret_error, ST_OTHER_INCARNATION,
                      "member %" PRIx64 " has already been bootstrapped with another data directory, so its votes and log are lost; run "
-                                       "etcdctl member remove and member add, then start it with an empty data directory",
+                                       "etcdctl member remove and member add, then start it with an empty data directory. If the original "
+                                       "directory still exists, start with that instead; if the others have no quorum, see \"Lost "
+                                       "quorum\" in doc/guide/backup.md",
                      id);
 }
 

@@ -18,8 +18,10 @@
 #include "raftd/wal/wal.h"
 
 #define STORAGE_REVERTED_TEXT                                                                                                              \
-    "this voter has lost entries that it acknowledged: its data is an older copy, such as a VM snapshot; run raftctl member replace, "     \
-    "or without a quorum start the member with the newest data with --force-new-cluster (doc/guide/members.md)"
+    "this voter has lost entries that it acknowledged: its data is an older copy, such as a VM snapshot, so the file member/reverted " \
+    "keeps it from starting; if the others have a quorum, run raftctl member replace; if all voters were returned to the same moment, " \
+    "stop them all and delete that file on each; otherwise start the member with the newest data with --force-new-cluster " \
+    "(doc/guide/members.md)"
 
 struct storage {
     struct data_dir *dir;             /* the caller's, as are: */

@@ -154,7 +154,7 @@ static enum status open_outside(struct data_dir *d, const char *wanted, struct e
 static enum status reject_two_logs(const struct data_dir *d, const char *wanted, struct error *ret_error)
 {
     return error_set(ret_error, ST_BAD_ARGUMENT,
-                     "--wal-dir: both %s and %s hold a log; this member last used the second. Keep only the current one", wanted,
+                     "--wal-dir: both %s and %s hold a log; this member last used the second. Move the outdated one aside", wanted,
                      d->wal_path);
 }
 

@@ -430,7 +430,7 @@ static const char *guest_judge(struct guest *guest, const struct greeting *g)
     if (g->cluster_id != o->cluster_id)
         return "cluster ID mismatch: an added member must first start with --initial-cluster-state existing, and the members of a new "
                "cluster need the same --initial-cluster and --initial-cluster-token; correct the misconfigured member's flags and restart "
-               "it with an empty --data-dir";
+               "it with an empty --data-dir, but keep its old one, which may have the only copy of some writes";
     if (g->to != o->member_id)
         return "the peer URL belongs to another member; compare --initial-cluster with etcdctl member list, and start a replacement member "
                "with --initial-cluster-state existing and an empty --data-dir";

@@ -67,7 +67,9 @@ static void on_no_member(void *arg, int exit_status, int64_t delay_ns, const cha
     s->exit_status = exit_status ? service_status_of_lost_data() : 0;
     log_error("cluster.membership_ended", "server error: %s", why);
     log_error("cluster.data_dir_obsolete",
-              "data-dir used by this member must be removed; to rejoin, use etcdctl member add and --initial-cluster-state existing "
+              "data-dir used by this member must be removed before it can rejoin: move it aside, and keep it until you know that the "
+              "cluster has its writes; then use etcdctl member add and --initial-cluster-state existing, or if the others have no "
+              "quorum, see Lost quorum in doc/guide/backup.md "
               "node=%" PRIx64,
               s->dir.member_id);
     loop_timer_set(s->loop, &s->end, loop_now_ns(s->loop) + delay_ns);

@@ -71,7 +71,9 @@ static enum status choose(struct disk_file *f, uint64_t cluster_id, uint64_t mem
             continue;
         if (get_le64(copy + 16) != cluster_id || get_le64(copy + 24) != member_id)
             return error_set(ret_error, ST_BAD_ARGUMENT,
-                             "wal/%s: belongs to another member; do not mix files of different data directories", PROMISE_NAME);
+                             "wal/%s: belongs to another member; do not mix files of different data directories, and put this member's "
+                             "own file back",
+                             PROMISE_NAME);
         if (st == ST_OK && get_le64(copy + 32) <= ret_promise->sequence)
             continue;
         *ret_promise = (struct promise){get_le64(copy + 32), get_le64(copy + 40), get_le64(copy + 48), get_le64(copy + 56)};

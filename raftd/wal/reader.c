@@ -247,7 +247,7 @@ static enum status check_header(struct reading *r, const struct wal_segment *seg
     if (h->cluster_id != r->cluster_id || h->member_id != r->member_id)
         return error_set(r->ret_error, ST_BAD_ARGUMENT,
                          "wal/%s: belongs to member %" PRIx64 " of cluster %" PRIx64 ", but this is member %" PRIx64 " of cluster %" PRIx64
-                         "; do not mix files of different data directories",
+                         "; do not mix files of different data directories, and put this member's own log back",
                          seg->name, h->member_id, h->cluster_id, r->member_id, r->cluster_id);
     wal_segment_name(h->sequence, h->first_index, name);
     if (strcmp(name, seg->name) != 0)

@@ -62,7 +62,7 @@ def revert(cluster, count):
     leader, victims = cluster.leader(), cluster.followers()[:count]
     kv.put(leader, b"key", b"old")
     settle(cluster)
-    for node in victims:
+    for node in cluster:
         copy_data(node, node.data_dir.with_suffix(".old"))
     kv.put(leader, b"key", b"new")
     settle(cluster)
@@ -109,6 +109,23 @@ def test_two_reverted_voters_stop_after_the_leader_has_stepped_down(stepped_clus
     wait_problem(stepped_cluster, leader, "no_quorum", "1 of 3")
     force_new_cluster(leader)
     assert kv.get(leader, b"key") == b"new"
+
+
+def test_voters_that_return_to_one_moment_in_turn_are_told_how_to_start(stepped_cluster):
+    leader, victims = revert(stepped_cluster, 2)
+    assert_stop_for_good(victims)
+    put_back(leader)
+    leader.start(wait=False)
+    wait_until("it listens", leader.can_connect)
+    assert b"member/reverted" in subprocess.run(raftctl.command(leader, "status"), capture_output=True, check=False).stdout
+    for node in victims:
+        check = subprocess.run([raftctl.find(), "check", node.data_dir], capture_output=True, text=True, check=False)
+        assert check.returncode == 1 and "member    reverted" in check.stdout
+        for text in check.stderr, refused(node.command(), node.directory):
+            assert "member/reverted" in text and "delete that file" in text
+        (node.data_dir / "member/reverted").unlink()
+    restart(stepped_cluster, stepped_cluster.nodes)
+    assert [kv.get(node, b"key") for node in stepped_cluster] == [b"old"] * 3
 
 
 def restart(cluster, nodes):
