@@ -61,7 +61,8 @@ const struct problem_type problem_types[PROBLEM_COUNT] = {
         "a certificate expires soon on", "Run raftctl renew there, or install a new certificate from your own CA."},
     [PROBLEM_STRAY_PEER] = {"stray_peer", SEVERITY_WARNING, SCOPE_CLUSTER,
         "a raftd that is not a member of this cluster connects to",
-        "It may serve old data, for example after a restore. Stop it, move its data away, and add it again."},
+        "It may serve old data, for example after a restore. Stop it, move its data away, and add it again. "
+        "A clone can be at either address: stop only the one that should not run, and keep its data."},
     [PROBLEM_CLOCK_SKEW] = {"clock_skew", SEVERITY_WARNING, SCOPE_CLUSTER,
         "the clock differs on", "Correct the wrong clock, and check the time synchronization."},
     [PROBLEM_FORCE_NEW_CLUSTER] = {"force_new_cluster", SEVERITY_WARNING, SCOPE_CLUSTER,

@@ -34,9 +34,25 @@ struct peer *clones_find_original(struct peers *p, const struct greeting *g)
     return peer && peer->greeted && *peer->process && *clones_tag_of(g) && strcmp(peer->process, clones_tag_of(g)) != 0 ? peer : NULL;
 }
 
-const char *peers_clone_address(struct peers *p, uint64_t member_id, int64_t since_ns)
+/* The process that connected first need not be the right one: after a move, it may run on the old machine. */
+void clones_record(struct peer *original, const struct url *url, const struct guest *guest, struct buf *why)
+{
+    const char *port = strrchr(guest->from, ':'); /* it differs in each attempt, which would defeat the limit on log lines */
+    int host_len = port ? (int)(port - guest->from) : (int)strlen(guest->from);
+    char connected[MEMBER_URL_BYTES_MAX + 1];
+
+    url_format(url, connected, sizeof connected);
+    snprintf(original->clone_places, sizeof original->clone_places, "%.*s (refused) or at %s (connected)", host_len, guest->from, connected);
+    original->clone_ns = loop_now_ns(original->peers->options.loop);
+    buf_printf(why,
+               "two processes run as one member, so the one at %s is a clone; compare them with raftctl member list, stop the one that "
+               "should not run, and keep its data until the cluster is healthy (doc/guide/members.md)",
+               original->clone_places);
+}
+
+const char *peers_clone_places(struct peers *p, uint64_t member_id, int64_t since_ns)
 {
     const struct peer *peer = peers_find(p, member_id);
 
-    return peer && *peer->clone_from && peer->clone_ns >= since_ns ? peer->clone_from : NULL;
+    return peer && *peer->clone_places && peer->clone_ns >= since_ns ? peer->clone_places : NULL;
 }

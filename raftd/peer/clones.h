@@ -16,5 +16,7 @@ void clones_add_tag(const struct peers *p, struct greeting *g);
 const char *clones_tag_of(const struct greeting *g);
 /* Returns the connected peer that has the greeting's member ID and another tag, or NULL. */
 struct peer *clones_find_original(struct peers *p, const struct greeting *g);
+/* Records that `guest` is refused for the process at `url`, and appends the reason for the logs of both sides. */
+void clones_record(struct peer *original, const struct url *url, const struct guest *guest, struct buf *why);
 
 #endif

@@ -18,6 +18,7 @@
 
 #define PEERS_MAX (MEMBERS_MAX + PEER_STRANGERS_MAX)
 #define PROCESS_TAG_BYTES 32u
+#define CLONE_PLACES_BYTES (PRINCIPAL_TEXT_BYTES + MEMBER_URL_BYTES_MAX + 32u)
 
 /* A member we dial. */
 struct peer {
@@ -42,7 +43,7 @@ struct peer {
     bool is_unresponsive;                  /* peers_is_unresponsive */
     bool awaits_drain;                     /* drained_fn is due when the queue has shrunk */
     char process[PROCESS_TAG_BYTES];       /* the tag of the process at the end of `link`, or empty */
-    char clone_from[PRINCIPAL_TEXT_BYTES]; /* the address of the last clone that was refused, or empty */
+    char clone_places[CLONE_PLACES_BYTES]; /* the addresses of both processes when the last one was refused, or empty */
     int64_t clone_ns;
 };
 

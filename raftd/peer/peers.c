@@ -28,7 +28,6 @@
 #define LOOKUP_WAIT_NS (250 * NS_PER_MS)           /* then the last known addresses are dialled */
 #define REMOVED_TEXT "the member has been permanently removed from the cluster" /* etcd's */
 #define TOO_OLD_TEXT "the cluster version is too new for this raftd; upgrade the member"
-#define CLONE_TEXT "another raftd runs as the same member at its peer URL; this one is a clone: stop it and delete its data directory"
 
 /* Who joins, or begins again without a store, knows the founders only: all others may be strangers, and any of them the leader. */
 _Static_assert(PEER_STRANGERS_MAX >= MEMBERS_MAX - 1, "a member must be able to accept any leader that is not in its member list yet");
@@ -543,15 +542,17 @@ static bool awaits_probe(const struct guest *guest, const struct peer *original)
 /* After a reboot, the connection to the previous process may still look open. Only a response on it proves that both processes run. */
 static void guest_check_clone(struct guest *guest, const struct greeting *g, struct peer *original)
 {
+    struct buf why = {0};
+
     if (!guest->probe_end) {
         peer_ping(original);
         guest->probe_end = original->flow.queued;
         guest->waits = mem_copy(g, sizeof *g);
         return;
     }
-    memcpy(original->clone_from, guest->from, sizeof guest->from);
-    original->clone_ns = loop_now_ns(guest->peers->options.loop);
-    guest_refuse(guest, g, CLONE_TEXT);
+    clones_record(original, peer_url(original), guest, &why);
+    guest_refuse(guest, g, buf_text(&why));
+    buf_fini(&why);
 }
 
 /* When it greets, and again when it has waited: others may have come in meanwhile. */

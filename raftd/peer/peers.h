@@ -90,8 +90,8 @@ void peers_judge_again(struct peers *p);
 int64_t peers_connected_since(const struct peers *p, uint64_t member_id);
 /* Returns whether a member's port accepts connections on which it then stays silent, as a stopped process does. */
 bool peers_is_unresponsive(struct peers *p, uint64_t member_id);
-/* Returns the address of a second process that has connected as this member since that time, or NULL. */
-const char *peers_clone_address(struct peers *p, uint64_t member_id, int64_t since_ns);
+/* Returns both addresses as text if a second process of that member was refused since then, or NULL. */
+const char *peers_clone_places(struct peers *p, uint64_t member_id, int64_t since_ns);
 struct raft_link peers_get_link(struct peers *p, uint64_t member_id);
 /* Returns the bytes per second of a link that holds its member back, or 0. */
 uint64_t peers_limiting_rate(struct peers *p, uint64_t member_id);

@@ -59,11 +59,11 @@ static void add_clones(const struct collector *c, struct arena *a, Raftfs__Membe
     CLEANUP(buf_fini) struct buf text = {0};
 
     for (unsigned i = 0; i < members->count && summary->n_stray_peers < STRAYS_MAX; i++) {
-        const char *address = peers_clone_address(c->peers, members->list[i].id, loop_now_ns(c->loop) - STRAY_GONE_NS);
-        if (!address)
+        const char *places = peers_clone_places(c->peers, members->list[i].id, loop_now_ns(c->loop) - STRAY_GONE_NS);
+        if (!places)
             continue;
         buf_clear(&text);
-        buf_printf(&text, "a clone of %s at %s", members->list[i].name, address);
+        buf_printf(&text, "a clone of %s at %s", members->list[i].name, places);
         report_append_text(a, &summary->stray_peers, &summary->n_stray_peers, buf_text(&text));
     }
 }

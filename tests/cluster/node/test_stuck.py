@@ -232,8 +232,11 @@ def test_a_clone_is_refused_and_named(stepped_cluster, raftd, tmp_path):
         copy_data(original, clone.data_dir)
         logged = len(original.log_path.read_text())
         clone.start(wait=False)
-        wait_problem(stepped_cluster, original, "stray_peer", f"a clone of {original.name} at 127.0.0.1")
-        stepped_cluster.tick_until("the clone logs why", lambda: "is a clone" in clone.log_path.read_text())
+        places = f"at 127.0.0.1 (refused) or at {original.peer_url} (connected)"
+        wait_problem(stepped_cluster, original, "stray_peer", f"a clone of {original.name} {places}")
+        stepped_cluster.tick_until("the clone logs why", lambda: places in clone.log_path.read_text())
+        logs = "".join(node.log_path.read_text() for node in stepped_cluster.followers())
+        assert places in logs and "delete" not in logs
         kv.put(original, b"key", b"value")
         assert "peer.unreachable" not in original.log_path.read_text()[logged:] and terms(stepped_cluster) == before
     with stepped_cluster.ticking():
