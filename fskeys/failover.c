@@ -23,7 +23,11 @@
 #define RETURN_INTERVAL_NS (5 * NS_PER_S)   /* between two attempts to return */
 #define RETURN_PAUSE_NS (30 * NS_PER_S)     /* after a return to a member that passes the check, but fails the owner */
 #define SITE_ROUND_TRIP_NS (5 * NS_PER_MS)  /* a member that is further away is at another site */
+#define NEAR_SEARCH_NS (4 * NS_PER_S) /* of one search for a member that is as near as the own one */
+#define NEAR_SEARCH_BACKOFF 4
 #define CANDIDATES_MAX 4u
+
+enum distance { SAME_MACHINE, SAME_SITE, OTHER_SITE };
 
 struct checked_member {
     struct grpc_channel *channel;
@@ -168,6 +172,14 @@ static bool awaits_transfer(const struct failover *f)
 
 /* ---- the search ---- */
 
+/* A connection that was opened across a saturated link counts as distant, because its packets have waited in that link's queue. */
+static enum distance distance_of(const struct grpc_channel *c)
+{
+    if (grpc_channel_is_local(c))
+        return SAME_MACHINE;
+    return grpc_channel_round_trip_ns(c) > SITE_ROUND_TRIP_NS ? OTHER_SITE : SAME_SITE;
+}
+
 static void close_candidates(struct failover *f)
 {
     while (f->candidate_count)
@@ -186,15 +198,15 @@ static void open_candidates(struct failover *f, int64_t now_ns)
     f->search_ns = now_ns;
 }
 
-/* Returns the first candidate that has been current for LEAD_NS, or NULL. */
-static const struct checked_member *search(struct failover *f, int64_t now_ns)
+/* Returns the first candidate within that distance that has been current for LEAD_NS, or NULL. */
+static const struct checked_member *search(struct failover *f, enum distance distance_max, int64_t now_ns)
 {
     const struct checked_member *found = NULL;
 
     if (!f->candidate_count || now_ns - f->search_ns >= SEARCH_NS_MAX)
         open_candidates(f, now_ns);
     for (struct checked_member *m = f->candidates; m < f->candidates + f->candidate_count; m++)
-        if (poll_member(f, m, now_ns) && !found)
+        if (poll_member(f, m, now_ns) && !found && distance_of(m->channel) <= distance_max)
             found = m;
     return found;
 }
@@ -230,23 +242,34 @@ static bool is_late(const struct failover *f, int64_t now_ns)
 
     if (!awaits_transfer(f))
         return waited_ns >= LATE_NS;
-    if (grpc_channel_round_trip_ns(f->options.channel) > SITE_ROUND_TRIP_NS) /* staying would not relieve its link */
+    if (distance_of(f->options.channel) == OTHER_SITE) /* staying would not relieve its link */
         return waited_ns >= LATE_TRANSFER_NS;
     return limit_ns && waited_ns >= limit_ns && waited_ns >= LATE_TRANSFER_NS;
+}
+
+/* The checks of a whole site may have to cross the slow link, so these searches are short, and become rarer. */
+static bool is_near_search_due(const struct failover *f, int64_t now_ns)
+{
+    int64_t waited_ns = now_ns - f->suspected_ns, start_ns = LATE_TRANSFER_NS;
+
+    while (start_ns + NEAR_SEARCH_NS <= waited_ns)
+        start_ns *= NEAR_SEARCH_BACKOFF;
+    return waited_ns >= start_ns;
 }
 
 static void examine(struct failover *f, int64_t now_ns)
 {
     struct grpc_channel *c = f->options.channel;
     bool has_failed = f->own.has_result;
-    const struct checked_member *better;
+    const struct checked_member *better = NULL;
 
     check_if_due(f, &f->own, now_ns);
-    if (!has_failed && !is_late(f, now_ns)) {
+    if (has_failed || is_late(f, now_ns))
+        better = search(f, OTHER_SITE, now_ns);
+    else if (is_near_search_due(f, now_ns))
+        better = search(f, distance_of(c), now_ns);
+    else
         close_candidates(f);
-        return;
-    }
-    better = search(f, now_ns);
     if (!better || (!has_failed && grpc_channel_has_stake(c)))
         return;
     if (f->options.moved_fn)

@@ -12,7 +12,8 @@
  * A member with a full disk rejects writes long before it falls behind. After such a rejection, the check is a write without an effect.
  *
  * While the check is only late, the channel stays for a call that cannot be resent, and for a transfer. A member that receives a
- * backlog over a slow link is late until the end of it, and the clients at its site would fetch the same data over the same link.
+ * backlog over a slow link is late until the end of it, and the clients at its site would fetch the same data over the same link. So they
+ * move only to a member that is as near.
  */
 #ifndef FSKEYS_FAILOVER_H
 #define FSKEYS_FAILOVER_H

@@ -494,6 +494,11 @@ bool grpc_channel_is_resolving(const struct grpc_channel *c)
     return !c->connected && dialer_is_resolving(c->dialer);
 }
 
+bool grpc_channel_is_local(const struct grpc_channel *c)
+{
+    return c->endpoints[c->at].is_unix || socket_is_local(c->conn.fd);
+}
+
 int64_t grpc_channel_round_trip_ns(const struct grpc_channel *c)
 {
     return socket_round_trip_ns(c->conn.fd);

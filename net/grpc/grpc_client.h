@@ -74,6 +74,8 @@ bool grpc_channel_is_resolving(const struct grpc_channel *c);
 int64_t grpc_channel_heard_ns(const struct grpc_channel *c);
 /* Returns when the timeout expires if there is no further progress. */
 int64_t grpc_channel_expiry_ns(const struct grpc_channel *c, struct grpc_timeout t);
+/* Returns whether the connected server runs on this machine. */
+bool grpc_channel_is_local(const struct grpc_channel *c);
 /* Returns the shortest recent round trip of the connection, or 0 if there is no TCP connection. */
 int64_t grpc_channel_round_trip_ns(const struct grpc_channel *c);
 /* Returns whether a transfer has made progress in the last 2 s. */

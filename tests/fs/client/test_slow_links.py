@@ -219,12 +219,38 @@ def test_slow_links_between_the_members(raftd, raftfs, net, tmp_path, role):
         assert get(member, b"f") == get(member, b"published/f") == LARGE
 
 
-@pytest.mark.full
-def test_distant_clients_and_those_with_limits_do_not_wait_for_a_backlog(raftd, raftfs, net, tmp_path):
-    cluster, file_count = servers.Cluster(raftd, 3, tmp_path, hosts=net.hosts), 30  # 6 minutes
+def listen_on_hosts(cluster):
+    """Returns a URL of each member for the other hosts."""
     urls = {node: f"http://{node.host.address}:{node.client_port}" for node in cluster}
     for node, url in urls.items():
         node.flags += ["--listen-client-urls", f"{node.client_url},{url}"]
+    return urls
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("is_at_its_site", [False, True])
+def test_a_host_leaves_a_member_with_a_slow_link_only_for_one_on_its_own_side(raftd, raftfs, net, tmp_path, is_at_its_site):
+    central, remote, client = net.hosts
+    cluster = servers.Cluster(raftd, 3, tmp_path, hosts=[remote, central, central])
+    slow, fast, _ = cluster
+    slow.flags.append("--tiebreaker")
+    urls, file_count = listen_on_hosts(cluster), 3  # 36 s
+    with cluster, mounts.Mount(raftfs, ",".join(urls.values()), ["prefix=/app/"], host=client) as mount:
+        servers.wait_version_raised(cluster)
+        wait_until("another member leads", lambda: cluster.leader() is not slow)
+        write(mount.at("f"), b"old")
+        (central if is_at_its_site else remote).limit(1)
+        for n in range(file_count):
+            fast.call(kv.PUT, kv.put_message(b"/other/%d" % n, LARGE), servers.PATIENCE_SECONDS)
+        put(fast, b"f", b"new")
+        wait_until(mount.log_tail, lambda: read(mount.at("f")) == b"new")
+        assert kv.get(slow, b"/app/f", serializable=True) == (b"new" if is_at_its_site else b"old")
+
+
+@pytest.mark.full
+def test_distant_clients_and_those_with_limits_do_not_wait_for_a_backlog(raftd, raftfs, net, tmp_path):
+    cluster, file_count = servers.Cluster(raftd, 3, tmp_path, hosts=net.hosts), 30  # 6 minutes
+    urls = listen_on_hosts(cluster)
     with cluster, contextlib.ExitStack() as stack:
         servers.wait_version_raised(cluster)
         slow, fast = cluster.followers()
