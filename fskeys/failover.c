@@ -23,7 +23,7 @@
 #define RETURN_INTERVAL_NS (5 * NS_PER_S)   /* between two attempts to return */
 #define RETURN_PAUSE_NS (30 * NS_PER_S)     /* after a return to a member that passes the check, but fails the owner */
 #define SITE_ROUND_TRIP_NS (5 * NS_PER_MS)  /* a member that is further away is at another site */
-#define NEAR_SEARCH_NS (4 * NS_PER_S) /* of one search for a member that is as near as the own one */
+#define NEAR_SEARCH_NS (4 * NS_PER_S)       /* of one search for a member that is as near as the own one */
 #define NEAR_SEARCH_BACKOFF 4
 #define CANDIDATES_MAX 4u
 

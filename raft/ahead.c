@@ -3,7 +3,15 @@
  * A member is ahead if it has committed entries that its leader lacks. That takes voters that run on older copies of their data. Only
  * committed entries are compared, because others may differ in any cluster (doc/design/raft.md).
  */
+#include "common/crc32c.h"
 #include "raft/internal.h"
+
+#define FINGERPRINT_BYTES 256u /* a command starts with its request ID and its time */
+
+uint32_t raft_entry_fingerprint(const struct raft_entry *e)
+{
+    return crc32c(0, e->data, e->len < FINGERPRINT_BYTES ? e->len : FINGERPRINT_BYTES);
+}
 
 /* ---- on the leader ---- */
 
@@ -42,7 +50,7 @@ bool raft_validate_ack(const struct raft *r, struct progress *p, raft_index inde
 
 bool raft_get_log_check(const struct raft *r, raft_id id, struct raft_message *ret_message)
 {
-    struct raft_message m = {.type = RAFT_MSG_TERM_START, .from = r->options.id, .to = id, .term = r->term, .index = r->term_start};
+    struct raft_message m = {.type = RAFT_MSG_TERM_RANGE, .from = r->options.id, .to = id, .term = r->term, .index = r->term_start};
     int slot = raft_slot(r, id);
 
     if (r->role != RAFT_LEADER || slot < 0)
@@ -53,6 +61,8 @@ bool raft_get_log_check(const struct raft *r, raft_id id, struct raft_message *r
     } else if (r->progress[slot].match || !has_committed_in_term(r)) {
         return false;
     }
+    m.commit = r->log.commit;
+    m.context = r->term_fingerprint;
     *ret_message = m;
     return true;
 }
@@ -73,6 +83,20 @@ static bool contradicts_commit(const struct raft_log *l, raft_index index, raft_
     if (term > own)
         return index <= nearest;
     return term < own && index >= nearest;
+}
+
+/* Reverted voters use the numbers of lost terms again. The first entry of a term is empty, so the second tells two such terms apart. */
+static bool term_contradicts_commit(const struct raft_log *l, const struct raft_message *m)
+{
+    bool has_second = m->index >= l->snapshot_index && m->index < l->commit;
+
+    if (!m->index || m->commit < m->index)
+        return false;
+    if (contradicts_commit(l, m->index, m->term) || contradicts_commit(l, m->commit, m->term))
+        return true;
+    if (!has_second || m->commit == m->index)
+        return false;
+    return raft_entry_fingerprint(*raft_log_slot(l, m->index + 1)) != m->context;
 }
 
 static bool append_contradicts_commit(const struct raft_log *l, const struct raft_message *m)
@@ -106,8 +130,8 @@ bool raft_proves_ahead(const struct raft *r, const struct raft_message *m)
     if (!is_from_own_leader(r, m))
         return false;
     switch (m->type) {
-    case RAFT_MSG_TERM_START:
-        return contradicts_commit(l, m->index, m->term);
+    case RAFT_MSG_TERM_RANGE:
+        return term_contradicts_commit(l, m);
     case RAFT_MSG_APPEND:
         return append_contradicts_commit(l, m);
     case RAFT_MSG_READ_INDEX_RESPONSE: /* the leader has committed an entry of its term, at that index or before it */

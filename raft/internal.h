@@ -185,6 +185,7 @@ struct raft {
     raft_id transferee;
     raft_term led;               /* the last term in which we led; progress is of that term */
     raft_index term_start;       /* leader: the first entry of its term */
+    uint32_t term_fingerprint;   /* leader: of the second one, once that exists */
     raft_index mute_until;       /* leader: what is to be stored before anybody hears of its term (raft/leader.c) */
     struct raft_entry **kept;    /* proposals that came too late for it: for the next leader */
     size_t kept_count, kept_cap, kept_bytes;
@@ -281,6 +282,7 @@ void raft_watch_progress(struct raft *r);
 bool raft_is_stuck(const struct raft *r, unsigned slot);
 
 /* ahead.c */
+uint32_t raft_entry_fingerprint(const struct raft_entry *e);
 bool raft_is_ahead(const struct raft *r, raft_id id);
 /* Returns whether the acknowledged index is one of this leader's log. Otherwise the member may be ahead. */
 bool raft_validate_ack(const struct raft *r, struct progress *p, raft_index index);

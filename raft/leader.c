@@ -88,6 +88,8 @@ enum status raft_append_proposals(struct raft *r, struct raft_entry *const *entr
         entries[i]->term = r->term;
         entries[i]->index = raft_log_last(&r->log) + 1;
         raft_log_append(&r->log, entries[i]);
+        if (entries[i]->index == r->term_start + 1)
+            r->term_fingerprint = raft_entry_fingerprint(entries[i]);
         if (entries[i]->type == RAFT_ENTRY_CONF)
             r->pending_conf = entries[i]->index;
     }

@@ -173,7 +173,8 @@ enum raft_message_type {
     /* From the leader or former leader of `term` to a voter (raft_get_reminder). */
     RAFT_MSG_REMINDER = 52,            /* index, log_term: the last entry that the voter has acknowledged; log_term 0: compacted */
     /* From the leader to a member whose log it has not matched (raft_get_log_check). */
-    RAFT_MSG_TERM_START = 53,          /* index: the first entry of the leader's term, which is committed */
+    RAFT_MSG_TERM_RANGE = 53,          /* index, commit: the first and the last committed entry of the leader's term; context: the
+                                        * CRC-32C of the first 256 bytes of the second, if that is committed */
     RAFT_MSG_AHEAD_NOTICE = 54,        /* index: the leader lacks this entry, which the member has committed */
     /* From a member that has found that out itself, to the leader. */
     RAFT_MSG_AHEAD_REPORT = 55,        /* index: the member's commit index */

@@ -42,7 +42,8 @@ void clones_record(struct peer *original, const struct url *url, const struct gu
     char connected[MEMBER_URL_BYTES_MAX + 1];
 
     url_format(url, connected, sizeof connected);
-    snprintf(original->clone_places, sizeof original->clone_places, "%.*s (refused) or at %s (connected)", host_len, guest->from, connected);
+    snprintf(original->clone_places, sizeof original->clone_places, "%.*s (refused) or at %s (connected)", host_len, guest->from,
+             connected);
     original->clone_ns = loop_now_ns(original->peers->options.loop);
     buf_printf(why,
                "two processes run as one member, so the one at %s is a clone; compare them with raftctl member list, stop the one that "

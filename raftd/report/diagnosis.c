@@ -482,8 +482,8 @@ static bool has_problem(const Raftfs__ClusterReport *r, const Raftfs__MemberRepo
 static bool keeps_up(const Raftfs__ClusterReport *r, const Raftfs__MemberReport *m)
 {
     static const enum problem_id disabling[] = {PROBLEM_ALARM_CORRUPT, PROBLEM_MEMBER_WITHOUT_LEADER, PROBLEM_MEMBER_AHEAD,
-                                                PROBLEM_DISK_STALLED,  PROBLEM_MEMBER_RECOVERING,
-                                                PROBLEM_SLOW_LINK,     PROBLEM_MEMBER_LAGGING};
+                                                PROBLEM_DISK_STALLED,  PROBLEM_MEMBER_RECOVERING,     PROBLEM_SLOW_LINK,
+                                                PROBLEM_MEMBER_LAGGING};
     const Raftfs__MemberReport *reporter = report_find_member(r, r->reporter);
 
     for (size_t i = 0; i < sizeof disabling / sizeof *disabling; i++)

@@ -167,9 +167,8 @@ def assert_exits_as_ahead(cluster, node):
     assert not (node.data_dir / "member/reverted").exists()
 
 
-@pytest.mark.parametrize(
-    ("elections", "writes"), [(0, 0), (1, 0), (2, 0), (0, 300)], ids=["earlier term", "same term", "later term", "compacted"]
-)
+@pytest.mark.parametrize("elections", [0, 1, 2], ids=["earlier term", "same term", "later term"])
+@pytest.mark.parametrize("writes", [0, 300], ids=["shorter log", "compacted log"])
 def test_a_member_ahead_of_its_leader_serves_nothing_and_keeps_its_data(raftd, tmp_path, elections, writes):
     with SteppedCluster(raftd, 3, tmp_path, ["--snapshot-count=50", "--snapshot-catchup-entries=5"]) as cluster:
         newest = restore_uneven_copies(cluster, elections)
