@@ -95,6 +95,36 @@ static void a_reverted_voter_gets_proof_and_no_flood_of_probes(void **state)
     cluster_fini(&c);
 }
 
+static void only_committed_entries_of_the_own_leader_prove_that_a_member_is_ahead(void **state)
+{
+    struct raft_message m = {.type = RAFT_MSG_APPEND};
+    struct raft_status st;
+    unsigned leader, follower;
+
+    (void)state;
+    cluster_init(&c, 3, 7);
+    cluster_elect(&c);
+    leader = (unsigned)cluster_leader(&c);
+    follower = (leader + 1) % 3;
+    propose_some(10);
+    st = cluster_status(&c, follower);
+    m.from = (leader + 2) % 3 + 1;
+    m.term = m.log_term = st.hard.term + 1;
+    m.index = m.commit = st.hard.commit;
+    assert_true(raft_proves_ahead(c.nodes[follower].raft, &m));
+    m.commit--; /* not committed by the sender */
+    assert_false(raft_proves_ahead(c.nodes[follower].raft, &m));
+    m.index = m.commit = st.hard.commit + 1; /* not committed here */
+    assert_false(raft_proves_ahead(c.nodes[follower].raft, &m));
+
+    m = (struct raft_message){.type = RAFT_MSG_AHEAD_NOTICE, .from = m.from, .term = st.hard.term, .index = st.hard.commit};
+    assert_false(raft_proves_ahead(c.nodes[leader].raft, &m));
+    assert_false(raft_proves_ahead(c.nodes[follower].raft, &m));
+    m.from = leader + 1;
+    assert_true(raft_proves_ahead(c.nodes[follower].raft, &m));
+    cluster_fini(&c);
+}
+
 /* Makes node 3 a learner of three voters, and lets it lose its log. */
 static void lose_learners_log(void)
 {
@@ -364,6 +394,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(one_that_lost_its_log_catches_up_and_counts_again),
+        cmocka_unit_test(only_committed_entries_of_the_own_leader_prove_that_a_member_is_ahead),
         cmocka_unit_test(a_reverted_voter_gets_proof_and_no_flood_of_probes),
         cmocka_unit_test(a_replica_that_lost_its_log_catches_up_in_the_same_term),
         cmocka_unit_test(a_campaign_for_a_learner_does_not_depose_another_leader),

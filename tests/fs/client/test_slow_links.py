@@ -257,11 +257,12 @@ def test_distant_clients_and_those_with_limits_do_not_wait_for_a_backlog(raftd, 
         slow.host.delay(10)
         put(slow, b"f", b"old")
         second = tmp_path / "second.sock"  # appears when all mounts are on the slow member
+        local = f"{slow.client_url},{urls[cluster.leader()]}"  # without a limit, a mount would stay on its own machine
 
-        def mount(url, *options):
-            return stack.enter_context(mounts.Mount(raftfs, f"{url},unix://{second}", ["prefix=/app/", *options], host=fast.host))
+        def mount(source, *options):
+            return stack.enter_context(mounts.Mount(raftfs, source, ["prefix=/app/", *options], host=fast.host))
 
-        leaving = mount(urls[slow]), mount(slow.client_url, "timeout=40"), mount(slow.client_url, "max_staleness=40")
+        leaving = mount(f"{urls[slow]},unix://{second}"), mount(local, "timeout=40"), mount(local, "max_staleness=40")
         second.symlink_to(fast.socket_path)
         slow.host.limit(1)
         for n in range(file_count):
