@@ -59,6 +59,8 @@ void raft_log_give(struct raft_log *l, uint64_t batch);
 bool raft_log_store(struct raft_log *l, uint64_t batch);
 void raft_log_compact(struct raft_log *l, raft_index index);
 void raft_log_reset(struct raft_log *l, raft_index index, raft_term term);
+/* Entries come from outside: indexes in sequence, terms that never fall and are not of the future. */
+bool raft_entries_make_sense(const struct raft_message *m);
 
 /* ---- conf.c: who counts ---- */
 
@@ -288,8 +290,6 @@ bool raft_is_ahead(const struct raft *r, raft_id id);
 bool raft_validate_ack(const struct raft *r, struct progress *p, raft_index index);
 
 /* follower.c */
-/* Entries come from outside: indexes in sequence, terms that never fall and are not of the future. */
-bool raft_entries_make_sense(const struct raft_message *m);
 /* Append what is new; an entry that differs is replaced with all behind it. False: it would touch what is committed. */
 bool raft_merge_entries(struct raft *r, const struct raft_message *m);
 void raft_commit_to(struct raft *r, raft_index index);

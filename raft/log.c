@@ -149,3 +149,21 @@ void raft_log_reset(struct raft_log *l, raft_index index, raft_term term)
     l->snapshot_index = l->given = l->stored = l->commit = l->handed = l->applied = index;
     l->snapshot_term = term;
 }
+
+/* Appends come from outside: indexes in sequence, terms that never fall and are not of the future. */
+bool raft_entries_make_sense(const struct raft_message *m)
+{
+    raft_term term = m->log_term;
+
+    if (m->entry_count && !m->entries)
+        return false;
+    if (m->index > UINT64_MAX - m->entry_count - 1)
+        return false;
+    for (size_t i = 0; i < m->entry_count; i++) {
+        const struct raft_entry *e = m->entries[i];
+        if (!e || e->index != m->index + 1 + i || e->term < term || e->term > m->term || !e->term)
+            return false;
+        term = e->term;
+    }
+    return true;
+}
