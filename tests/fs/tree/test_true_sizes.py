@@ -2,6 +2,7 @@
 """The size that stat(2) reports, and the one at which the kernel ends reads and mappings, are those of a revision."""
 
 import concurrent.futures
+import contextlib
 import os
 import subprocess
 import sys
@@ -10,7 +11,7 @@ import mounts
 import pytest
 import tiers
 from call_counts import CountingProxy
-from conftest import PATIENT, meanwhile, read, rounds, sh, write
+from conftest import PATIENT, meanwhile, read, rounds, sh, wait_until, write
 from stalls import blocked_invalidation
 
 LOG, LINE = b"an old line..\n" * 1000, b"new line\n"
@@ -87,6 +88,13 @@ def test_an_append_that_overtakes_an_fstat_can_be_mapped(mount_on, proxy, keys):
         assert (program.stdout.read(), program.wait()) == (b"b'\\n'\n", 0)
 
 
+def in_container(raftfs, tmp_path):
+    """Returns a program that runs raftfs in its own PID namespace."""
+    (contained := tmp_path / "contained").write_text(f'#!/bin/sh\nexec unshare --pid --fork --kill-child {raftfs} "$@"\n')
+    contained.chmod(0o755)
+    return str(contained)
+
+
 def run_readers(script, path, count):
     command = [sys.executable, "-c", script, path, str(rounds(count))]
     with concurrent.futures.ThreadPoolExecutor() as pool:
@@ -113,9 +121,21 @@ def test_a_file_that_shrinks_and_grows_never_ends_in_zeros(raftfs, store, prefix
         keys.put(b"f", b"one\n")
         keys.put(b"f", b"one\ntwo\n")
 
-    (contained := tmp_path / "contained").write_text(f'#!/bin/sh\nexec unshare --pid --fork --kill-child {raftfs} "$@"\n')
-    contained.chmod(0o755)
     rewrite()
-    program = raftfs if has_pids else str(contained)
+    program = raftfs if has_pids else in_container(raftfs, tmp_path)
     with mounts.Mount(program, store.leader().client_url, [f"prefix={prefix}", PATIENT]) as mount, meanwhile(rewrite):
         run_readers(READ_OFTEN, mount.at("f"), tiers.size(3000, 30000))
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_a_late_open_without_a_process_id_gets_one_revision(raftfs, store, prefix, there, tmp_path, clock):
+    """The link in /proc leads to the inode that has lost its name, as does a path walk just before the change."""
+    write(there.at("f"), b"old")
+    with mounts.Mount(in_container(raftfs, tmp_path), store.leader().client_url, [f"prefix={prefix}", PATIENT], clock=clock) as mount:
+        mount.wait_idle()
+        with contextlib.ExitStack() as stack, clock.slowed():
+            stack.callback(os.close, name := os.open(mount.at("f"), os.O_PATH))
+            sh("umask 77; printf secret >new; mv new f", cwd=there.path)
+            wait_until("the events have arrived", lambda: "watch" not in mount.pending())
+            with open(f"/proc/self/fd/{name}", "rb") as file:
+                assert (file.read(), os.fstat(file.fileno()).st_mode & 0o777) in ((b"old", 0o644), (b"secret", 0o600))
