@@ -177,6 +177,8 @@ void fh_close(struct fs *fs, struct fh *fh)
         leave_file(fs, fh);
     else
         TAILQ_REMOVE(&i->readers, fh, link);
+    if (i->pin)
+        sized_replies_resume(fs);
     watched_file_close(fs, i);
     if (TAILQ_EMPTY(&i->readers))
         ino_leave_heir(&fs->table, i);

@@ -65,8 +65,6 @@ void watched_file_open(struct fs *fs, struct fh *fh)
 
 void watched_file_close(struct fs *fs, struct ino *i)
 {
-    if (i->pin)
-        sized_replies_resume(fs);
     if (!i->pin || !TAILQ_EMPTY(&i->readers))
         return;
     if (i->size < i->pin->value->len)
