@@ -40,7 +40,7 @@ static void send_read_index(struct raft *r, raft_id to, uint64_t context, raft_i
 
 static bool is_quorum_with(const struct raft *r, raft_id other)
 {
-    bool counts[RAFT_MEMBERS_MAX];
+    bool counts[RAFT_MEMBERS_MAX] = {false};
 
     if (PLANTED(direct_read_minority) && raft_conf_is_voter(&r->conf, other))
         return true;
