@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Members that respond but do not advance, and voters that have lost acknowledged entries (doc/design/raft.md). */
+#include <sys/param.h>
+
 #include "common/planted.h"
 #include "raft/internal.h"
 
@@ -24,10 +26,42 @@ static bool is_coming_nearer(const struct raft *r, unsigned slot)
            (raft_get_link(r, r->members.ids[slot]).is_advancing && !PLANTED(slow_counts_as_stuck));
 }
 
+unsigned raft_ack_ticks(const struct progress *p)
+{
+    return MAX(p->ack_delay.current_ticks, p->ack_delay.recent_ticks);
+}
+
+static bool may_await_disk(const struct raft *r, unsigned slot)
+{
+    const struct progress *p = &r->progress[slot];
+
+    if (!p->active || p->match >= raft_log_last(&r->log))
+        return false;
+    if (p->unfit)
+        return true;
+    if (p->state == RAFT_SNAPSHOT || raft_get_link(r, r->members.ids[slot]).is_advancing)
+        return false;
+    return p->ack_delay.current_ticks < r->options.election_ticks; /* after that, a stalled disk would have made it unfit */
+}
+
+static void measure_ack_delay(struct raft *r, unsigned slot)
+{
+    struct progress *p = &r->progress[slot];
+    struct ack_delay *d = &p->ack_delay;
+
+    if (d->match != p->match) {
+        unsigned ticks = MIN(d->current_ticks, RAFT_SYNC_ELECTIONS_MAX * r->options.election_ticks);
+        *d = (struct ack_delay){.match = p->match, .recent_ticks = MAX(ticks, d->recent_ticks * 3 / 4)};
+    } else if (may_await_disk(r, slot)) {
+        d->current_ticks++;
+    }
+}
+
 void raft_watch_progress(struct raft *r)
 {
     for (unsigned i = 0; i < r->members.count; i++) {
         struct progress *p = &r->progress[i];
+        measure_ack_delay(r, i);
         if (r->members.ids[i] == r->options.id || p->match >= r->log.stored)
             p->setbacks = (struct setbacks){0};
         else if (is_coming_nearer(r, i))

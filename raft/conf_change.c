@@ -185,6 +185,7 @@ void raft_switch_conf(struct raft *r, const struct raft_conf *conf)
 
     raft_conf_members(conf, &members);
     move_members(r, &members);
+    r->awaits_late_votes = false; /* term_votes has the old slots */
     r->conf = *conf;
     raft_trace_conf(r);
     if (!raft_conf_is_voter(conf, r->transferee))

@@ -6,6 +6,7 @@
 #include "raft/internal.h"
 
 #define EARLY_TRIES_MAX 2 /* elections given up early in a row, until there is a leader */
+#define GRACE_FACTOR 2u   /* a voter may have to store the term first, and then its vote */
 
 static void reset(struct raft *r, raft_term term)
 {
@@ -42,6 +43,7 @@ void raft_become_follower(struct raft *r, raft_term term, raft_id leader)
 {
     reset(r, term);
     r->role = RAFT_FOLLOWER;
+    r->awaits_late_votes = false;
     r->leader = leader;
     raft_trace(r, "%llx became follower at term %llu", (unsigned long long)r->options.id, (unsigned long long)term);
 }
@@ -75,6 +77,30 @@ bool raft_in_lease(const struct raft *r)
     return r->options.check_quorum && r->leader && r->election_elapsed < r->options.election_ticks;
 }
 
+bool raft_is_storing_vote(const struct raft *r)
+{
+    return r->vote && r->hard_state_batch && !PLANTED(pre_vote_overtakes_vote);
+}
+
+/*
+ * The timer stands while this member stores a term or a vote. The other voters do that next, and their disks are probably as slow. So
+ * it then stands for a multiple of that time. That holds for a candidate that has lost too, or it would depose the winner.
+ */
+bool raft_wait_for_disks(struct raft *r)
+{
+    if (r->leader || PLANTED(election_counts_syncs))
+        return false;
+    if (r->hard_state_batch) {
+        if (r->grace_ticks < RAFT_ELECTION_SYNCS * RAFT_SYNC_ELECTIONS_MAX * r->options.election_ticks)
+            r->grace_ticks += GRACE_FACTOR;
+        return true;
+    }
+    if (!r->grace_ticks)
+        return false;
+    r->grace_ticks--;
+    return true;
+}
+
 static void decide(struct raft *r)
 {
     switch (raft_conf_outcome(&r->conf, &r->members, r->votes)) {
@@ -97,6 +123,11 @@ void raft_start_election(struct raft *r, bool pre_vote, bool transfer)
 {
     if (!raft_may_campaign(r))
         return;
+    if (pre_vote && r->role == RAFT_CANDIDATE) {
+        memcpy(r->term_votes, r->votes, sizeof r->votes);
+        r->awaits_late_votes = !PLANTED(late_vote_dropped);
+    }
+    r->grace_ticks = 0;
     if (pre_vote) {
         /* Not reset(): the term and the vote stay. */
         reset(r, r->term);
@@ -105,6 +136,7 @@ void raft_start_election(struct raft *r, bool pre_vote, bool transfer)
     } else {
         reset(r, r->term + 1);
         r->role = RAFT_CANDIDATE;
+        r->awaits_late_votes = false;
         r->vote = r->options.id;
     }
     raft_trace(r, "%llx became %scandidate at term %llu", (unsigned long long)r->options.id, pre_vote ? "pre-" : "",
@@ -188,6 +220,20 @@ static bool may_another_win(const struct raft *r)
         votes[i] = r->votes[i] == VOTE_GRANTED ? VOTE_REJECTED : VOTE_GRANTED;
     votes[raft_slot(r, r->gone)] = VOTE_REJECTED;
     return raft_conf_outcome(&r->conf, &r->members, votes) == VOTE_GRANTED;
+}
+
+/*
+ * A voter's disk may be slower than any timeout. A pre-vote changes neither the term nor the vote, so a candidate that has started one
+ * can return to its election (Raft 5.2).
+ */
+void raft_resume_election(struct raft *r, const struct raft_message *m)
+{
+    if (!r->awaits_late_votes || m->reject)
+        return;
+    r->awaits_late_votes = false;
+    r->role = RAFT_CANDIDATE;
+    memcpy(r->votes, r->term_votes, sizeof r->votes);
+    raft_trace(r, "%llx resumed its election at term %llu", (unsigned long long)r->options.id, (unsigned long long)r->term);
 }
 
 void raft_on_vote_response(struct raft *r, const struct raft_message *m)

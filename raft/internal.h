@@ -108,6 +108,13 @@ struct setbacks {
     bool is_snapshot_failing;
 };
 
+/* How long a member takes to acknowledge entries (advance.c). */
+struct ack_delay {
+    raft_index match;       /* at the last tick */
+    unsigned current_ticks; /* for which it has lacked entries, and acknowledged none */
+    unsigned recent_ticks;  /* the longest earlier delay, which fades with each acknowledgement */
+};
+
 struct progress {
     raft_index match, next;
     enum raft_progress_state state;
@@ -118,6 +125,7 @@ struct progress {
     bool denies_match;      /* it has rejected an entry that it had acknowledged */
     raft_index ahead;       /* it has committed this entry, which the leader lacks; 0: none */
     struct setbacks setbacks;
+    struct ack_delay ack_delay;
     unsigned silent;        /* ticks since then, of a leader */
     raft_index lacks;       /* RAFT_PROBE: it said that it does not hold this entry of ours; 0: none */
     raft_index sent_commit; /* the newest commit index that an append carried */
@@ -182,6 +190,10 @@ struct raft {
     bool gives_way;                               /* a candidate: another one of this term has the greater id, and may win */
     bool overrides_lease; /* the requests of this election have the transfer flag */
     enum vote votes[RAFT_MEMBERS_MAX];         /* by slot of members, as progress is */
+    enum vote term_votes[RAFT_MEMBERS_MAX];    /* of this term's election, while `votes` counts the pre-votes for the next one */
+    bool awaits_late_votes;                    /* term_votes is valid */
+    unsigned grace_ticks;                      /* for which the election timer still stands, because the voters' disks may be slow */
+    uint64_t hard_state_batch;                 /* with a term or vote that is not durable yet, or 0 */
     struct progress progress[RAFT_MEMBERS_MAX];
     raft_index everywhere;    /* what every member holds, as the leader last said */
     raft_id transferee;
@@ -258,7 +270,13 @@ bool raft_is_recovering(const struct raft *r);
 void raft_become_follower(struct raft *r, raft_term term, raft_id leader);
 void raft_start_election(struct raft *r, bool pre_vote, bool transfer);
 void raft_on_vote(struct raft *r, const struct raft_message *m);
+/* Makes a pre-candidate a candidate again, if the vote response `m` grants it a vote of its current term. */
+void raft_resume_election(struct raft *r, const struct raft_message *m);
 void raft_on_vote_response(struct raft *r, const struct raft_message *m);
+/* Returns whether this member's vote is on its way to the disk. */
+bool raft_is_storing_vote(const struct raft *r);
+/* Returns whether the election timer skips this tick, because an election waits for disks. Call it once per tick. */
+bool raft_wait_for_disks(struct raft *r);
 /* The leader is alive as far as we know, and nobody should disturb it. Thesis 6.2 and 4.2.3 */
 bool raft_in_lease(const struct raft *r);
 
@@ -282,6 +300,7 @@ void raft_fill_appends(struct raft *r);
 /* Counts one tick for each member that is behind. */
 void raft_watch_progress(struct raft *r);
 bool raft_is_stuck(const struct raft *r, unsigned slot);
+unsigned raft_ack_ticks(const struct progress *p);
 
 /* ahead.c */
 uint32_t raft_entry_fingerprint(const struct raft_entry *e);

@@ -48,7 +48,7 @@ void raft_become_leader(struct raft *r)
     r->role = RAFT_LEADER;
     r->leader = r->options.id;
     r->led = r->term;
-    r->heartbeat_elapsed = r->election_elapsed = r->early_tries = 0;
+    r->heartbeat_elapsed = r->election_elapsed = r->early_tries = r->grace_ticks = 0;
     r->gone = 0;
     r->uncommitted_bytes = tail_bytes(r);
     r->pending_conf = raft_log_last(&r->log); /* there may be one among them */

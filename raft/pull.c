@@ -58,6 +58,7 @@ static void ask(struct raft *r, raft_id from, raft_index behind)
 {
     struct raft_message *m = raft_emit(r, &r->out, RAFT_MSG_PULL, from);
 
+    r->awaits_late_votes = false; /* they are for the log as it is now */
     r->pull.from = from;
     r->pull.behind = behind;
     m->index = behind;

@@ -134,7 +134,7 @@ static void on_leader_message(struct raft *r, const struct raft_message *m)
     if (r->role != RAFT_FOLLOWER)
         raft_become_follower(r, r->term, m->from);
     r->leader = m->from;
-    r->election_elapsed = r->early_tries = r->leader_silent = 0;
+    r->election_elapsed = r->early_tries = r->grace_ticks = r->leader_silent = 0;
     r->gone = 0;
     if (m->type == RAFT_MSG_APPEND)
         raft_on_append(r, m);
@@ -216,6 +216,8 @@ enum status raft_step(struct raft *r, const struct raft_message *m)
         return on_request(r, m);
     if (r->fitness == RAFT_UNFIT && m->type == RAFT_MSG_PRE_VOTE)
         return ST_OK; /* a vote itself needs no refusal: it leaves when it is durable */
+    if (m->type == RAFT_MSG_PRE_VOTE && raft_is_storing_vote(r))
+        return ST_OK; /* the next election must not start before this vote has been counted */
     if (m->term > r->term && !enter_newer_term(r, m))
         return ST_OK;
     if (m->term < r->term && !(PLANTED(old_term_append) && m->type == RAFT_MSG_APPEND)) {
@@ -239,6 +241,9 @@ enum status raft_step(struct raft *r, const struct raft_message *m)
         raft_on_vote(r, m);
         break;
     case RAFT_MSG_VOTE_RESPONSE:
+        raft_resume_election(r, m);
+        raft_on_vote_response(r, m);
+        break;
     case RAFT_MSG_PRE_VOTE_RESPONSE:
         raft_on_vote_response(r, m);
         break;
@@ -301,6 +306,8 @@ void raft_tick(struct raft *r)
         tick_leader(r);
     } else if (is_receiving_log(r)) {
         r->election_elapsed = 0;
+    } else if (raft_wait_for_disks(r)) {
+        return;
     } else if (++r->election_elapsed >= r->election_timeout) {
         r->election_elapsed = 0;
         if (!raft_may_campaign(r))
@@ -353,6 +360,8 @@ void raft_step_down(struct raft *r)
 void raft_set_fitness(struct raft *r, enum raft_fitness fitness)
 {
     r->fitness = fitness;
+    if (fitness == RAFT_UNFIT && r->role == RAFT_CANDIDATE && !PLANTED(slow_candidate_demoted))
+        return;
     if (fitness != RAFT_FIT && (r->role == RAFT_PRE_CANDIDATE || r->role == RAFT_CANDIDATE))
         raft_become_follower(r, r->term, 0);
 }
@@ -405,6 +414,8 @@ enum status raft_restore(struct raft *r, raft_index index, raft_term term, const
 
 void raft_stored(struct raft *r, uint64_t batch)
 {
+    if (batch >= r->hard_state_batch)
+        r->hard_state_batch = 0;
     if (raft_log_store(&r->log, batch))
         raft_maybe_commit(r);
 }
@@ -502,7 +513,8 @@ enum status raft_get_progress(const struct raft *r, raft_id id, struct raft_prog
                                            p->active,
                                            p->unfit,
                                            raft_is_stuck(r, (unsigned)slot),
-                                           p->ahead != 0};
+                                           p->ahead != 0,
+                                           raft_ack_ticks(p)};
     return ST_OK;
 }
 

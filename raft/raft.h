@@ -85,6 +85,11 @@ struct raft_hard_state {
     raft_index commit;
 };
 
+/* The syncs in a row that an election needs: the log and two copies of the hard state, on the candidate and then on the voters. */
+#define RAFT_ELECTION_SYNCS 6u
+/* The longest sync for which the timers allow, in election timeouts. */
+#define RAFT_SYNC_ELECTIONS_MAX 2u
+
 enum raft_role { RAFT_FOLLOWER, RAFT_PRE_CANDIDATE, RAFT_CANDIDATE, RAFT_LEADER };
 
 struct raft_options {
@@ -247,7 +252,7 @@ enum status raft_transfer_leader(struct raft *r, raft_id to) MUST_CHECK;
 void raft_step_down(struct raft *r);
 /*
  * What its owner knows of it. Whoever is not fit starts no election and takes no leadership that is handed to it; as a leader it goes on,
- * until it steps down or hands over.
+ * until it steps down or hands over. A candidate that becomes RAFT_UNFIT goes on too, because storing its vote may be what takes so long.
  */
 enum raft_fitness {
     RAFT_FIT,
@@ -319,7 +324,7 @@ void raft_advance(struct raft *r);
 
 /*
  * This batch and all before it are durable. By number and not by entry: an entry may be replaced and brought back while
- * its first life is still with the disk, and news of that one must not count for the other.
+ * its first life is still with the disk, and news of that one must not count for the other. Report every batch with must_sync.
  */
 void raft_stored(struct raft *r, uint64_t batch);
 /* Applied up to index. */
@@ -364,6 +369,7 @@ struct raft_progress {
     bool unfit;  /* it said last that it could not take the lead */
     bool is_stuck; /* it lacks entries, and has come no nearer for several election timeouts */
     bool is_ahead; /* it has committed entries that this leader lacks */
+    unsigned ack_ticks; /* the whole ticks that it has recently needed to store and acknowledge entries */
 };
 enum status raft_get_progress(const struct raft *r, raft_id id, struct raft_progress *ret_progress);
 

@@ -96,6 +96,8 @@ bool raft_ready(struct raft *r, struct raft_ready *ret_ready)
     r->in_ready = true;
     rd.batch = ++r->batch;
     *ret_ready = rd;
+    if (rd.must_sync && (rd.hard.term != r->emitted.term || rd.hard.vote != r->emitted.vote))
+        r->hard_state_batch = rd.batch;
     r->emitted = rd.hard;
     raft_log_give(&r->log, rd.batch);
     r->log.handed += rd.committed_count;

@@ -50,7 +50,7 @@ static struct event_type describe_storage_event(const struct node_event *e, cons
         ROW(NODE_COMPACTED_FOR_SPACE, LOG_NOTICE, "storage.compacted_for_space", "compacted the oldest history to free space" REV, e->rev);
         ROW(NODE_SPACE_RECOVERED, LOG_NOTICE, "storage.space_recovered", "enough space is available again");
         ROW(NODE_DISK_STALLS, LOG_WARNING, "storage.disk_stalled",
-            "log writes have stalled, so this member gives up leadership; check the disk's latency");
+            "log writes have stalled, so this member leaves leadership to faster ones; check the disk's latency");
         ROW(NODE_DISK_RECOVERED, LOG_NOTICE, "storage.disk_recovered", "log writes have resumed");
         ROW(NODE_APPLY_SLOW, LOG_WARNING, "node.apply_slow",
             "apply request took too long; check for large requests, CPU starvation or a slow disk index=%" PRIu64 " took_us=%" PRId64,

@@ -21,7 +21,8 @@
 #define AUDITS_OF_ACKS 15
 #define AUDITS_OF_TICKS 5
 
-#define STALL_TIMEOUTS 2 /* election timeouts in which a leader with a stalled disk steps down */
+/* The election timeouts in which a leader with a stalled disk steps down, however slow the others were. disk_trials.c is stricter. */
+#define STALL_TIMEOUTS 14
 #define PRESSURE_TICKS 3 /* a member acts on its last measurement of the space, which it repeats with each tick */
 
 #define CORRECTION_ERROR_NS 500000000 /* of a wall clock that is corrected by the others: half of a round trip of up to 1 s */
@@ -367,8 +368,8 @@ static void check_stored(struct sim_member *m, const struct raft_message *messag
 }
 
 /*
- * A leader whose WAL completes no write steps down, if the others that respond to it are a quorum. It gets two ticks for that, because it
- * forgets the responses once in each election timeout.
+ * A leader whose WAL completes no write steps down, if the others that respond and have its whole log are a quorum. It gets one election
+ * timeout to hand over.
  */
 static void check_stall(struct sim_member *m)
 {
@@ -376,13 +377,20 @@ static void check_stall(struct sim_member *m)
     struct member_watch *w = &m->watch;
     uint64_t durable = wal_durable(m->files.wal);
     bool waits = core->log.stored < raft_log_last(&core->log) || durable < m->node->disk->log.last_ticket, could_yield;
+    bool does_better[WORLD_NODES_MAX];
 
+    for (unsigned i = 0; i < WORLD_NODES_MAX; i++) {
+        struct raft_progress p;
+        bool has_log = raft_get_progress(core, i + 1, &p) == ST_OK && p.match == raft_log_last(&core->log);
+        does_better[i] = has_log && m->cluster->rules.core.watches[m->number].has_responded[i];
+    }
     w->stalled_ticks = waits && durable == w->stalled_at ? w->stalled_ticks + 1 : 0;
     w->stalled_at = durable;
     could_yield = w->stalled_ticks > STALL_TIMEOUTS * core->options.election_ticks && core->role == RAFT_LEADER &&
-                  core_rules_is_quorum(&core->conf, m->cluster->rules.core.watches[m->number].has_responded);
-    SIM_CHECK(!could_yield || !w->could_yield, "stalled leader: member %u leads after a stall of %u ticks", m->number, w->stalled_ticks);
-    w->could_yield = could_yield;
+                  core_rules_is_quorum(&core->conf, does_better);
+    w->yield_ticks = could_yield ? w->yield_ticks + 1 : 0;
+    SIM_CHECK(w->yield_ticks <= core->options.election_ticks, "stalled leader: member %u leads after a stall of %u ticks", m->number,
+              w->stalled_ticks);
 }
 
 /* ---- queues: as in core_rules.c, one that is over its limit accepts nothing more ---- */

@@ -34,7 +34,7 @@ struct member_watch {
     unsigned stalled_ticks;   /* ...and for how many ticks before that */
     raft_index stuck_at;      /* the cluster's commit index at the last tick... */
     unsigned stuck_ticks;     /* ...and for how many ticks this member has waited for it to rise */
-    bool could_yield;         /* at the last tick, it could have left its leadership to the others */
+    unsigned yield_ticks;     /* for which it could have left its leadership to the others */
 };
 
 struct rules {

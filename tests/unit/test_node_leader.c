@@ -245,6 +245,13 @@ static void pass_heard(int64_t ms)
     }
 }
 
+/* The members acknowledge the leader's whole log. */
+static void others_store(void)
+{
+    answer(RAFT_MSG_APPEND_RESPONSE, 2, 1, status().last);
+    answer(RAFT_MSG_APPEND_RESPONSE, 3, 1, status().last);
+}
+
 static void lead_on_a_stepped_disk(unsigned members)
 {
     open_node(members, UINT64_MAX, true);
@@ -279,7 +286,7 @@ static enum status put(struct wish *w, size_t value_len)
 
 static void a_leader_whose_disk_stalls_hands_over_within_an_election_timeout(void **state)
 {
-    struct raft_message vote = {.type = RAFT_MSG_VOTE, .from = 3, .to = 1, .term = 2, .index = 2, .log_term = 1, .transfer = true};
+    struct raft_message vote = {.type = RAFT_MSG_VOTE, .from = 2, .to = 1, .term = 2, .index = 2, .log_term = 1, .transfer = true};
     struct wish w;
 
     (void)state;
@@ -287,12 +294,11 @@ static void a_leader_whose_disk_stalls_hands_over_within_an_election_timeout(voi
     pass_heard(500); /* idle: nothing to write is no stall */
     assert_int_equal(put(&w, 1), ST_OK);
     node_run(node);
-    answer(RAFT_MSG_APPEND_RESPONSE, 3, 1, 2);
+    others_store();
     pass_heard(80);
     assert_int_equal(sent_of(RAFT_MSG_TIMEOUT_NOW), 0);
     pass_heard(30);
     assert_int_equal(sent_of(RAFT_MSG_TIMEOUT_NOW), 1);
-    assert_int_equal(sent[sent_count - 1].type == RAFT_MSG_TIMEOUT_NOW ? sent[sent_count - 1].to : 3, 3); /* it has everything */
     node_step(node, &vote);
     node_run(node);
     assert_int_equal(status().role, RAFT_FOLLOWER);
@@ -343,7 +349,8 @@ static void with_nobody_to_hand_over_to_it_steps_down_within_two_and_stays_down(
     lead_on_a_stepped_disk(3);
     assert_int_equal(put(&w, 1), ST_OK);
     node_run(node);
-    pass_heard(140); /* the heir never gets everything */
+    others_store();
+    pass_heard(140); /* the successor never campaigns */
     assert_int_equal(status().role, RAFT_LEADER);
     pass_heard(20);
     assert_int_equal(status().role, RAFT_FOLLOWER);
@@ -364,6 +371,24 @@ static void with_nobody_to_hand_over_to_it_steps_down_within_two_and_stays_down(
     pass(300);
     assert_true(sent_of(RAFT_MSG_PRE_VOTE) > asked);
     disk_works();
+    close_node();
+}
+
+static void a_stalled_leader_waits_as_long_as_an_election_among_the_others_takes(void **state)
+{
+    struct wish w;
+
+    (void)state;
+    lead_on_a_stepped_disk(3);
+    pass_heard(10);
+    assert_int_equal(put(&w, 1), ST_OK);
+    node_run(node);
+    pass_heard(50);
+    others_store();
+    pass_heard((RAFT_ELECTION_SYNCS - 1) * 50);
+    assert_true(status().role == RAFT_LEADER && !status().transferee);
+    pass_heard(70);
+    assert_int_equal(sent_of(RAFT_MSG_TIMEOUT_NOW), 1);
     close_node();
 }
 
@@ -668,6 +693,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_leader_without_space_gives_the_lead_to_one_that_can_take_it, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_leader_whose_disk_stalls_hands_over_within_an_election_timeout, set_up, tear_down),
         cmocka_unit_test_setup_teardown(with_nobody_to_hand_over_to_it_steps_down_within_two_and_stays_down, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_stalled_leader_waits_as_long_as_an_election_among_the_others_takes, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_slow_disk_that_gets_something_done_is_no_stall, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_leader_without_others_who_could_waits_for_its_disk, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_process_that_was_paused_takes_its_disk_for_no_worse, set_up, tear_down),

@@ -22,7 +22,7 @@ struct held_message {
     struct raft_message message; /* carries no entries */
 };
 
-/* A batch of entries that was passed to the log. Raft is notified when its ticket is durable. */
+/* A batch with entries, a term or a vote that was passed to the log. Raft is notified when its ticket is durable. */
 struct stored_batch {
     uint64_t ticket;
     uint64_t batch; /* the core's number */
@@ -78,6 +78,7 @@ struct node_space {
 struct node_stall {
     uint64_t durable_ticket; /* as last seen */
     unsigned ticks;          /* without progress while writes are pending */
+    unsigned yield_ticks;    /* for which this leader has tried to hand over */
     bool is_on;              /* no progress for an election timeout */
 };
 

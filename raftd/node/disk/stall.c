@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A disk that stalls: the log has something to write and gets nothing done. A leader on it would be followed for ever, for its heartbeats
- * need no disk, and answer nobody, for nothing is applied before it is durable here. After an election timeout of that it gives
- * leadership to the member that is the furthest, or up when nobody takes it; and no member leads, or promises to, while its disk stalls.
+ * need no disk, and answer nobody, for nothing is applied before it is durable here. After an election timeout of that, and if
+ * the other voters do better, it hands over to the one with the longest log, or steps down. A member with a stalled disk starts no election.
  *
  * Counted in ticks and not by the clock: after a pause of the whole process the log was paused as well.
  */
@@ -16,18 +16,21 @@ bool stall_is_on(const struct node *n)
     return n->disk->stall.is_on;
 }
 
-static bool is_other_and_active(const void *arg, uint64_t id)
+/* A voter does better if an election at the speed of its disk takes no longer than this leader has already waited for its own. */
+static bool does_better(const void *arg, uint64_t id)
 {
     const struct node *n = arg;
     struct raft_progress p;
 
-    return id != n->options.member_id && raft_get_progress(n->raft, id, &p) == ST_OK && p.active;
+    if (id == n->options.member_id || raft_get_progress(n->raft, id, &p) != ST_OK || !p.active)
+        return false;
+    return RAFT_ELECTION_SYNCS * (p.ack_ticks + 1) <= n->disk->stall.ticks || PLANTED(stall_yields_to_slow);
 }
 
 /* Could the others elect one of them? Else this member goes on waiting for its disk: so would they. */
 static bool others_can_lead(const struct node *n)
 {
-    return members_is_quorum(raft_get_conf(n->raft), is_other_and_active, n);
+    return members_is_quorum(raft_get_conf(n->raft), does_better, n);
 }
 
 static void give_up_leadership(struct node *n)
@@ -39,7 +42,7 @@ static void give_up_leadership(struct node *n)
     if (st.role != RAFT_LEADER || !others_can_lead(n))
         return;
     /* Half an election timeout is enough for an heir, who leads at once, or says that it cannot: then another. */
-    if (n->disk->stall.ticks < n->options.election_ticks + n->options.election_ticks / 2 &&
+    if (n->disk->stall.yield_ticks++ < n->options.election_ticks / 2 &&
         (st.transferee || (heir && raft_transfer_leader(n->raft, heir) == ST_OK)))
         return;
     raft_step_down(n->raft);
@@ -48,6 +51,7 @@ static void give_up_leadership(struct node *n)
 static void tell(struct node *n, bool stalls)
 {
     n->disk->stall.is_on = stalls;
+    n->disk->stall.yield_ticks = 0;
     fitness_set(n);
     node_report_event(n, &(struct node_event){.kind = stalls ? NODE_DISK_STALLS : NODE_DISK_RECOVERED});
 }

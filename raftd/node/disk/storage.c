@@ -57,10 +57,9 @@ void storage_append(struct node *n, const struct raft_ready *rd)
     if (!rd->hard_changed && !rd->entry_count)
         return;
     ticket = wal_append(n->options.wal, rd->hard_changed ? &rd->hard : NULL, rd->entries, rd->entry_count, rd->must_sync);
-    if (rd->must_sync)
-        l->last_ticket = ticket;
-    if (!rd->entry_count)
+    if (!rd->must_sync)
         return;
+    l->last_ticket = ticket;
     l->batches = queue_room(l->batches, &l->batches_from, &l->batches_to, &l->batches_cap, sizeof *l->batches);
     b = &l->batches[l->batches_to++];
     *b = (struct stored_batch){.ticket = ticket, .batch = rd->batch};

@@ -100,7 +100,7 @@ static const struct {
     {{.kind = NODE_DISK_STALLS},
      LOG_WARNING,
      "storage.disk_stalled",
-     "log writes have stalled, so this member gives up leadership; check the disk's latency"},
+     "log writes have stalled, so this member leaves leadership to faster ones; check the disk's latency"},
     {{.kind = NODE_DISK_RECOVERED}, LOG_NOTICE, "storage.disk_recovered", "log writes have resumed"},
     {{.kind = NODE_REWRITE_FAILED, .why = "no space"},
      LOG_WARNING,
