@@ -128,6 +128,7 @@ tests_sim_test_sim_SOURCES = $(generator_sources) \
 	tests/sim/cores.c tests/sim/cores.h \
 	tests/sim/cores_run.c \
 	tests/sim/damage.c tests/sim/damage.h \
+	tests/sim/disk_trials.c \
 	tests/sim/fault.c \
 	tests/sim/generated.c \
 	tests/sim/greeting.c tests/sim/greeting.h \

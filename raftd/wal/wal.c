@@ -67,6 +67,7 @@ struct wal {
     uint64_t last_ticket;
     raft_index begin_index, last_index; /* the log as ordered: begin_index + 1 .. last_index */
     raft_term begin_term;
+    size_t step_orders; /* the limit of wal_begin_step, or 0 */
 
     /* the writer's */
     struct writer writer;
@@ -450,8 +451,18 @@ static struct order *queue_order(struct queue *q)
 /* Without a thread. */
 static void write_incoming(struct wal *w)
 {
-    queue_take(&w->incoming, write_queue(w, &w->incoming));
+    struct queue part = w->incoming;
+
+    if (w->step_orders)
+        part.count = w->step_orders;
+    w->step_orders = 0;
+    queue_take(&w->incoming, write_queue(w, &part));
     wal_writer_mark(&w->writer);
+}
+
+void wal_begin_step(struct wal *w)
+{
+    w->step_orders = w->incoming.count;
 }
 
 bool wal_wants_step(const struct wal *w)
@@ -602,6 +613,7 @@ void wal_close(struct wal *w)
         wal_spare_give_up(w->writer.spare);
         pthread_join(w->thread, NULL);
     }
+    w->step_orders = 0;
     if (w->started && w->options.stepped && !atomic_load(&w->failed))
         wal_step(w);
     if (w->started && !atomic_load(&w->failed) && !w->writer.starved) {

@@ -85,6 +85,8 @@ uint64_t wal_append(struct wal *w, const struct raft_hard_state *hard, struct ra
 bool wal_step(struct wal *w);
 /* Stepped only: a step has something to write. */
 bool wal_wants_step(const struct wal *w);
+/* Stepped only: limits the next step to what has been appended so far, as if the writer thread began a slow sync now. */
+void wal_begin_step(struct wal *w);
 /* Stepped only: the file ahead of the log, if there is space for it; else a thread makes it. */
 void wal_make_spare(struct wal *w);
 

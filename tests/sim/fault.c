@@ -345,6 +345,7 @@ void faults_end(struct run *run)
 
     world_end_faults(&run->world);
     c->slow_disk = c->late_news = 0;
+    cluster_set_sync_time(c, 0);
     restore_index_limits(c, 0);
     for (struct sim_member *m = c->members; m < c->members + c->count; m++) {
         m->process.cuts_writing = m->process.store_fails = false;

@@ -21,6 +21,7 @@
 #define SETTLE_TICKS 100     /* for the round trips around a transfer */
 #define HEAL_TICKS (7 * ELECTION_TICKS)
 #define TTL_S 4
+#define SEGMENT_BYTES 16384 /* of the WAL, which each audit copies */
 #define MTU_BYTES 1400
 #define STUCK_TICKS (VERDICT_STUCK_ELECTIONS * ELECTION_TICKS)
 #define KEEP_ALIVES_PER_TICK 8
@@ -377,13 +378,18 @@ static void block_leader(struct trial *t)
 
     narrow_lines(t, old);
     put_beyond_mtu(old);
+    for (unsigned i = 0; i < SETTLE_TICKS / ELECTION_TICKS && status_of(old).role == RAFT_LEADER; i++) {
+        INVARIANT(node_request_lease(old->node, LEASE_RENEW, KEPT_LEASE, member_now(old) + NS_PER_S, ignore_result, NULL, NULL) == ST_OK);
+        member_run(old);
+        pass_ticks(t, ELECTION_TICKS);
+    }
     await_next_leader(t);
     SIM_CHECK(t->leader != old, "progress: member %u cannot commit, and is elected again", old->number);
     put(t, t->leader, 1);
     settle(t, VALUES, SETTLE_TICKS, "writing after a leader has made way");
 }
 
-/* Only the first new leader extends the lease, and the second outage is longer than its rest. */
+/* Only the first new leader extends the lease, and the second outage is longer than its rest. Its keep-alives fail meanwhile. */
 static void block_two_leaders(struct trial *t)
 {
     /* Lines keep the order, as TCP does. A rejection that arrived after its acknowledgement would make a voter look reverted. */
@@ -453,7 +459,7 @@ static void ignore(void *arg, struct sim_member *m)
     (void)arg, (void)m;
 }
 
-static void start_cluster(struct run *run, const char *dir)
+void trial_start_cluster(struct run *run, const char *dir)
 {
     struct world *w = &run->world;
     struct cluster *c = &run->cluster;
@@ -463,7 +469,7 @@ static void start_cluster(struct run *run, const char *dir)
     c->ran_fn = c->crash_fn = ignore;
     c->is_faultless = true;
     c->old_program = LEVEL_NOW;
-    c->segment_bytes = RAFT_MESSAGE_BYTES_MAX;
+    c->segment_bytes = SEGMENT_BYTES;
     c->options =
         (struct node_options){.tick_ns = w->tick_ns,
                               .election_ticks = ELECTION_TICKS,
@@ -510,7 +516,7 @@ static void run_trial(uint64_t seed, const char *dir, void (*trial_fn)(struct tr
     t.step_bytes = (size_t)world_between(w, 1200, 2000);
     t.value_bytes = t.step_bytes * (size_t)world_between(w, 4 * ELECTION_TICKS, VALUE_TICKS_MAX);
     t.delay_ns = world_between(w, 0, 200 * NS_PER_MS);
-    start_cluster(run, dir);
+    trial_start_cluster(run, dir);
     t.leader = cluster_leader(t.cluster, 0);
     t.term = status_of(t.leader).hard.term;
     trial_fn(&t);

@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "raft/snapshot.h"
 #include "raftd/cluster/roster.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "raftd/peer/frame.h"
 #include "tests/sim/greeting.h"
@@ -84,6 +85,24 @@ static void on_log_step(void *arg, uint64_t unused)
         on_log_news(m, 0);
 }
 
+void cluster_set_sync_time(struct cluster *c, int64_t sync_ns)
+{
+    for (unsigned i = 0; i < c->count; i++)
+        c->members[i].sync_ns = sync_ns;
+}
+
+/* Returns how long the step takes. What is appended meanwhile waits for the next one. */
+static int64_t begin_slow_step(struct sim_member *m)
+{
+    unsigned syncs = m->node->raft->hard_state_batch ? RAFT_ELECTION_SYNCS / 2 : 1;
+    int64_t step_ns = 0;
+
+    wal_begin_step(m->files.wal);
+    while (syncs--)
+        step_ns += m->sync_ns - world_between(m->world, 0, m->sync_ns / 100 * m->cluster->sync_jitter);
+    return step_ns;
+}
+
 /* A full disk is tried again after a tick. */
 static int64_t log_step_ns(struct sim_member *m)
 {
@@ -91,6 +110,10 @@ static int64_t log_step_ns(struct sim_member *m)
 
     if (m->is_full && world_chance(w, 500))
         return w->tick_ns;
+    if (m->sync_ns && wal_durable(m->files.wal) < m->node->disk->log.last_ticket)
+        return begin_slow_step(m);
+    if (m->sync_ns)
+        wal_begin_step(m->files.wal); /* only a commit index, which needs no sync */
     return world_chance(w, m->cluster->slow_disk) ? world_between(w, NS_PER_MS, 400 * NS_PER_MS) : world_between(w, 50000, NS_PER_MS);
 }
 

@@ -86,6 +86,7 @@ struct sim_member {
     uint64_t snapshot_count, snapshot_catchup, memory_bytes, command_memory_bytes;
     bool is_tiebreaker;
     int64_t wall_offset_ns;
+    int64_t sync_ns; /* each sync of its WAL takes up to this long; 0: its disk is healthy */
 
     bool met_by[WORLD_NODES_MAX]; /* the peers that know its data directory */
     unsigned requested;           /* a bit for each kind of membership change that was requested for it */
@@ -116,6 +117,7 @@ struct cluster {
     bool has_slow_reads;         /* applying may have to wait for the disk */
     unsigned slow_disk;          /* of a thousand WAL syncs, so many take long... */
     unsigned late_news;          /* ...and so many are reported late to the node */
+    unsigned sync_jitter;        /* a sync takes up to so many percent less than a member's sync_ns */
     int64_t outage_ns;           /* the longest duration of a fault */
     struct lines lines;
     struct rules rules;
@@ -136,6 +138,9 @@ struct sim_member *cluster_newest(struct cluster *c);
 struct sim_member *cluster_leader(struct cluster *c, unsigned from);
 /* Returns a random member, in any state. */
 struct sim_member *cluster_draw(struct cluster *c);
+
+/* Gives all members disks whose syncs take that long, or healthy ones for 0. */
+void cluster_set_sync_time(struct cluster *c, int64_t sync_ns);
 
 /* latent.c: flips the byte of m->latent_log on the WAL's disk, or back on a copy of it. */
 void latent_flip_log(const struct sim_member *m, struct disk *d);

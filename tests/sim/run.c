@@ -32,6 +32,8 @@ static void live(struct run *run, int64_t ticks)
         unsigned number = cluster_draw(&run->cluster)->number;
         run->cluster.lines.mtu_bytes[number] = (size_t)world_between(w, 300, 1500);
     }
+    if (world_chance(w, 80))
+        disks_slow_down(&run->cluster);
     clients_start(run);
     holders_start(run);
     publishers_start(run);
@@ -39,6 +41,7 @@ static void live(struct run *run, int64_t ticks)
     faults_start(run);
     world_run(w, ticks * w->tick_ns);
     lines_stop(&run->cluster);
+    cluster_set_sync_time(&run->cluster, 0);
 }
 
 static void storm(struct run *run)

@@ -16,10 +16,18 @@
 #define LEASE_TTL_MAX_S 4
 #define REQUEST_TICKS 100 /* the longest timeout of a request */
 
+struct run;
+
 /* `dir` is an empty directory for the members' files. */
 void run_seed(uint64_t seed, bool is_fleet, const char *dir);
 /* line_trials.c: a run on slow lines, without other faults */
 void line_trials_run(uint64_t seed, const char *dir);
+/* Starts three or five members with raftd's default timers, and waits for a leader. */
+void trial_start_cluster(struct run *run, const char *dir);
+/* disk_trials.c: a run on slow disks */
+void disk_trials_run(uint64_t seed, const char *dir);
+/* Draws one sync time of up to two election timeouts for all members, and returns it. */
+int64_t disks_slow_down(struct cluster *c);
 
 /* ---- for the parts of a run ---- */
 

@@ -6,7 +6,7 @@
  *     test_sim SEED               one seed, with a trace
  *     test_sim FIRST COUNT        a range of seeds
  *
- *     -o KIND     only the runs of that kind: members, fleet, lines or cores
+ *     -o KIND     only the runs of that kind: members, fleet, lines, disks or cores
  *     -b NAME     enable that planted bug (needs --enable-planted-bugs)
  *     -c CHECK    report only the alarms of that check
  *     -j N        use N processes (default: 2)
@@ -95,6 +95,8 @@ static unsigned kind_of(const char *name)
 {
     if (strcmp(name, "lines") == 0)
         return RUN_LINES;
+    if (strcmp(name, "disks") == 0)
+        return RUN_DISKS;
     return strcmp(name, "members") == 0 ? RUN_MEMBERS : strcmp(name, "fleet") == 0 ? RUN_FLEET : strcmp(name, "cores") == 0 ? RUN_CORES : 0;
 }
 
@@ -114,7 +116,7 @@ static int usage(void)
 
 int main(int argc, char **argv)
 {
-    const unsigned all_kinds = RUN_MEMBERS | RUN_FLEET | RUN_LINES | RUN_CORES;
+    const unsigned all_kinds = RUN_MEMBERS | RUN_FLEET | RUN_LINES | RUN_DISKS | RUN_CORES;
     struct workers_options o = {.kinds = all_kinds, .jobs = 2, .count = 1, .command = command};
     uint64_t number;
     int c;

@@ -124,6 +124,9 @@ static void run_kinds(uint64_t seed)
     here->kind = "cores";
     for (uint64_t i = 0; i < CORE_RUNS_PER_SEED && options->kinds & RUN_CORES; i++)
         cores_run_seed(seed * CORE_RUNS_PER_SEED + i);
+    here->kind = "disks";
+    if (options->kinds & RUN_DISKS)
+        disk_trials_run(seed, here->dir);
     here->kind = "lines";
     if (options->kinds & RUN_LINES)
         line_trials_run(seed, here->dir);

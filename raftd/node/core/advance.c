@@ -8,6 +8,7 @@
 
 #define APPLY_STUCK_ELECTIONS 7u /* the default request timeout: a flush on a slow disk may delay applying for seconds */
 #define BLOCKED_ELECTIONS (RAFT_LINK_STALL_ELECTIONS + 1) /* until the next connection would be found blocked too */
+#define HUNG_ELECTIONS (RAFT_SYNC_ELECTIONS_MAX + 1)
 
 /* In a heartbeat's hint_term. Releases up to 0.7.0 send 0, and ignore it. */
 enum { LEADER_RENEWS_NO_LEASES = 1, LEADER_IS_STUCK = 2 };
@@ -55,20 +56,50 @@ bool node_is_stuck(const struct node *n)
     return is_apply_stuck(n, &st) || (n->advance->blocked_ticks && n->advance->blocked_leader == st.leader);
 }
 
+/* Returns how long the successor's disk would delay its election, or 0 without a successor. */
+static unsigned handover_ticks(const struct node *n)
+{
+    struct raft_progress p;
+
+    return raft_get_progress(n->raft, node_heir(n), &p) == ST_OK ? RAFT_ELECTION_SYNCS * p.ack_ticks : 0;
+}
+
 bool advance_prefers_other_leader(const struct node *n)
 {
     const struct raft_status st = status_of(n);
 
+    if (n->advance->has_made_way)
+        return true;
     /* While a membership change waits, this member would choose its successor among the former voters. */
-    return n->advance->has_made_way || (is_apply_stuck(n, &st) && !n->applying->awaits_voters);
+    if (!is_apply_stuck(n, &st) || n->applying->awaits_voters)
+        return false;
+    return n->advance->apply.ticks >= APPLY_STUCK_ELECTIONS * n->options.election_ticks + handover_ticks(n);
 }
 
-/* The shortest lease lasts 1.5 election timeouts, so this cannot wait until the commit counts as stuck. */
+void advance_await_renewal(struct node *n)
+{
+    n->advance->renewal_index = status_of(n).last + 1;
+}
+
+/* Returns whether the log has hung for longer than a slow sync, so that a holder may not get as far as sending a keep-alive. */
+static bool are_holders_blocked(const struct node *n, const struct raft_status *st)
+{
+    bool blocks_reads = st->applied < st->hard.commit, blocks_logins = auth_is_on(&n->state.auth);
+
+    if (standstill_ticks(&n->advance->renewal, st->applied) < HUNG_ELECTIONS * n->options.election_ticks)
+        return false;
+    return blocks_reads || blocks_logins;
+}
+
 static bool is_renewal_stuck(const struct node *n, const struct raft_status *st)
 {
-    unsigned ticks = standstill_ticks(&n->advance->renewal, st->applied);
+    bool is_new_term = st->hard.term != n->state.leases.term;
 
-    return (ticks >= LEASE_CLOCK_GAP_TICKS && ticks >= n->options.election_ticks / 2) || n->advance->rejects_renewals;
+    if (is_new_term || n->advance->rejects_renewals || are_holders_blocked(n, st))
+        return true;
+    if (st->applied == st->last)
+        return false; /* the renewal may never have been appended */
+    return st->applied < n->advance->renewal_index || PLANTED(lease_stands_for_writes);
 }
 
 /*
@@ -162,8 +193,10 @@ void advance_on_tick(struct node *n)
     count_standstills(n, &st);
     watch_forwarding(n, st.leader);
     send_reminders(n);
-    if (st.role != RAFT_LEADER)
+    if (st.role != RAFT_LEADER) {
+        a->renewal_index = 0;
         return;
+    }
     a->leader_flags = node_is_commit_stuck(n) ? LEADER_IS_STUCK : 0;
     if (is_renewal_stuck(n, &st) || !raft_has_contact(n->raft, LEASE_CLOCK_GAP_TICKS))
         a->leader_flags |= LEADER_RENEWS_NO_LEASES;

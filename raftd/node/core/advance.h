@@ -20,6 +20,7 @@ struct advance {
     struct standstill commit;  /* continues through elections */
     struct standstill apply;   /* each step of a long command restarts it */
     struct standstill renewal; /* the applied index, for which keep-alives wait */
+    raft_index renewal_index;  /* the lease clock stands until this entry is applied */
     raft_id blocked_leader;    /* proposals have not reached it... */
     unsigned blocked_ticks;    /* ...which is reported for so much longer */
     uint64_t leader_flags;     /* of the leader's last heartbeat */
@@ -35,6 +36,8 @@ void advance_send_heartbeat(const struct node *n, const struct raft_message *m);
 void advance_on_message(struct node *n, const struct raft_message *m);
 /* Returns whether another voter should lead, if one can. */
 bool advance_prefers_other_leader(const struct node *n);
+/* Stops the lease clocks of all members until this leader has applied its log and the next proposal. */
+void advance_await_renewal(struct node *n);
 /* Returns whether the leader can serve keep-alives, as far as this member knows. */
 bool advance_can_renew_leases(const struct node *n);
 

@@ -224,6 +224,43 @@ static void reject_all(struct lease_batch *q, struct buf *responses)
     batch_free(q);
 }
 
+static bool needs_log(const struct leases *l, const struct lease *lease)
+{
+    return lease->is_ending || !lease_can_renew_in_memory(l, lease);
+}
+
+/*
+ * Keeps a lease alive while its renewal waits for a disk. The sender repeats the request until it is served.
+ *
+ * Extending a lease is safe even on a deposed leader. But if the renewal needs the log, other members may expire the lease too, and only
+ * stopping their clocks prevents that. It delays every other lease, so it is left until half of the TTL has passed.
+ */
+static void protect_lease(struct node *n, const struct lease *lease)
+{
+    struct leases *l = &n->state.leases;
+    int64_t now_ns = node_lease_clock(n), left_ns = lease_end(l, lease) - now_ns;
+
+    if (left_ns <= 0 || PLANTED(waiting_renewal_ignored))
+        return;
+    if (!needs_log(l, lease))
+        leases_renew_in_memory(l, lease->id, now_ns);
+    else if (left_ns / (NS_PER_S / 2) < lease->ttl_s)
+        advance_await_renewal(n);
+}
+
+static void protect_leases(struct node *n, struct slice rows)
+{
+    struct reader r = reader_of(rows);
+
+    while (reader_left(&r)) {
+        const struct lease *lease;
+        read_le64(&r);
+        lease = leases_find(&n->state.leases, (int64_t)read_le64(&r));
+        if (read_u8(&r) == LEASE_RENEW && lease)
+            protect_lease(n, lease);
+    }
+}
+
 /* Serves a batch after the leadership was confirmed. Renewals that cannot be done in memory go through the log. */
 static void serve_batch(struct lease_batch *q)
 {
@@ -237,7 +274,8 @@ static void serve_batch(struct lease_batch *q)
         int64_t id = (int64_t)read_le64(&r);
         enum lease_question question = (enum lease_question)read_u8(&r);
         const struct lease *lease = leases_find(l, id);
-        if (lease && question == LEASE_RENEW && (lease->is_ending || !lease_can_renew_in_memory(l, lease))) {
+        if (lease && question == LEASE_RENEW && needs_log(l, lease)) {
+            protect_lease(q->node, lease);
             append_row(&logged->rows, request, id, (uint8_t)question);
             /* The renewal may get the index that the lease had before the restore, and would then not cancel a later expiry. */
             if (lease->is_restored)
@@ -279,9 +317,11 @@ static void receive_requests(struct node *n, raft_id from, struct slice rows)
 {
     struct lease_batch *q;
 
-    if (!lessor_is_primary(n) || !rows.len || rows.len % ROW_BYTES || rows.len > ROWS_MAX * ROW_BYTES || n->requests->stopping ||
-        n->lessor->questions >= MESSAGES_MAX)
+    if (!lessor_is_primary(n) || !rows.len || rows.len % ROW_BYTES || rows.len > ROWS_MAX * ROW_BYTES || n->requests->stopping)
         return; /* the sender retries */
+    protect_leases(n, rows);
+    if (n->lessor->questions >= MESSAGES_MAX)
+        return;
     q = batch_new(n, from);
     buf_append_slice(&q->rows, rows);
     lessor_expire_due(n);
