@@ -68,3 +68,9 @@ bench-fairness: all
 bench-links: all
 	$(srcdir)/tests/bench/links.py $(builddir) $(LINKSFLAGS)
 .PHONY: bench-links
+
+# Writes and failover with slow disks, little CPU time or packet loss, beside etcd.
+bench-degraded: all
+	peers="$${PEERS:-$${XDG_CACHE_HOME:-$$HOME/.cache}/raftfs-peers}" && $(srcdir)/tests/peers/build "$$peers" etcd-3.7.1 && \
+	$(srcdir)/tests/bench/degraded.py raftd=raftd/raftd "etcd=$$peers/etcd-3.7.1" $(DEGRADEDFLAGS)
+.PHONY: bench-degraded

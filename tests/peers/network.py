@@ -156,6 +156,10 @@ class Host:
         """Drops the full-size packets that these hosts send here, as a tunnel with a wrong MTU does."""
         self._filter(senders, "DROP", "-m length --length 1400:65535")
 
+    def lose(self, senders, share):
+        """Drops that share of the packets that these hosts send here, at random."""
+        self._filter(senders, "DROP", f"-m statistic --mode random --probability {share}")
+
     def _filter(self, senders, verdict, which=""):
         rules = [f"-A INPUT -s {host.address} {which} -j {verdict}" for host in senders]
         self._namespace.run("iptables-restore", stdin="\n".join(["*filter", *rules, "COMMIT", ""]))
