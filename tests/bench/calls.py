@@ -11,9 +11,11 @@ has the context switches and the CPU time that one operation costs each process.
 import argparse
 import collections
 import contextlib
+import fcntl
 import itertools
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import tempfile
@@ -62,6 +64,12 @@ def make_and_remove(top: str) -> None:
     os.rmdir(f"{top}/work/d")
 
 
+def lock(top: str) -> None:
+    fd = os.open(f"{top}/many/1", os.O_RDONLY)
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    os.close(fd)
+
+
 # The name of each row, its function, the calls in a round, and the operations in a call.
 ROWS = [
     ("open, read, close", read, 1000, 1),
@@ -69,6 +77,7 @@ ROWS = [
     ("overwrite", overwrite, 60, 1),
     ("write a temporary file, and rename it", save, 30, 1),
     ("mkdir and rmdir", make_and_remove, 30, 1),
+    ("open, flock, close", lock, 60, 1),
 ]
 
 
@@ -104,9 +113,11 @@ def microseconds(function, top: str) -> float:
     return (time.perf_counter_ns() - begin) / 1000
 
 
-def compare(systems: dict[str, tuple[str, list[int]]], rounds: int) -> None:
+def compare(systems: dict[str, tuple[str, list[int]]], rounds: int, only: str) -> None:
     time_rows, usage_rows = [], []
     for row, function, calls, operations in ROWS:
+        if not re.search(only, row):
+            continue
         times, usages = collections.defaultdict(list), collections.defaultdict(list)
         for _, (name, (top, pids)) in itertools.product(range(rounds), systems.items()):
             function(top)  # fills the caches
@@ -124,6 +135,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=9, help="default: %(default)s")
     parser.add_argument("--data", default="/var/tmp", help="where the servers keep their data (default: %(default)s)")
+    parser.add_argument("--only", default="", metavar="REGEX", help="selects the rows")
     parser.add_argument("--follower", action="store_true", help="mount a follower instead of the leader")
     parser.add_argument("--glusterfs", action="store_true", help=f"also measure GlusterFS (Debian: {glusterfs.PACKAGES})")
     parser.add_argument("builds", nargs="+", metavar="NAME=BUILD-DIR")
@@ -136,7 +148,7 @@ def main() -> None:
         for top, _ in systems.values():
             fill(top)
         print(f"{machine()}. Rounds: {options.rounds}.\n")
-        compare(systems, options.rounds)
+        compare(systems, options.rounds, options.only)
 
 
 if __name__ == "__main__":

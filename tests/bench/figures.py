@@ -6,7 +6,7 @@
 
 Run it as root on an idle machine. It needs Go, and Debian's glusterfs-server, glusterfs-client and python3-matplotlib. It builds with
 the default flags in build-bench, and keeps the whole output of each benchmark in build-bench/figures. After the build, it takes
-about 12 minutes on two cores.
+about 17 minutes on two cores.
 """
 
 import argparse
@@ -33,6 +33,8 @@ ETCDS = ("etcd-3.5.21", "etcd-3.7.1")
 # The scripts of this folder. None of the arguments has a space.
 COMMANDS = {
     "calls": f"calls.py --rounds 9 --glusterfs raftfs={BUILD}",
+    "locks": f"calls.py --rounds 9 --only overwrite|flock raftfs={BUILD}",
+    "mount_memory": f"mount_memory.py {BUILD}",
     "trees": f"trees.py --rounds 3 --glusterfs {RAFTD} raftfs={BUILD}/fsd/raftfs",
     "mount": f"run --only mount --quick {BUILD}",
     "keys": f"keys.py --like-init --cells 1x1,8x32 --rounds 5 --seconds 1 {BUILD}/tests/bench/key_load raftd={RAFTD} "
@@ -76,7 +78,7 @@ def pivot(rows: Table, column: str, title: str) -> Table:
 
 
 def calls() -> Table:
-    return [row[:3] for row in tables_of("calls")[0]]
+    return [row[:3] for row in tables_of("calls")[0] if "flock" not in row[0]]
 
 
 def trees() -> Table:
@@ -89,7 +91,7 @@ def requests(column: str, title: str) -> Table:
 
 
 def resources() -> Table:
-    loaded, _, used, _ = tables_of("keys")
+    loaded, _, used, *_ = tables_of("keys")
     heads = ["", "loading, keys per second", "memory after loading, MiB", "the store on disk, MiB", "the store and the WAL, MiB"]
     heads += ["restart until the first linearizable read, seconds", "memory after all workloads, MiB"]
     servers = [row + later[1:] for row, later in zip(loaded[1:], used[1:], strict=True)]
@@ -98,12 +100,15 @@ def resources() -> Table:
 
 TABLES: dict[str, Callable[[], Table]] = {
     "calls": calls,
+    "locks": lambda: tables_of("locks")[0],
+    "mount_memory": lambda: tables_of("mount_memory")[0],
     "trees": trees,
     "mount": lambda: pivot(tables_of("mount")[0], "median us", "median, µs"),
     "throughput": lambda: requests("req/s", "requests per second"),
     "median": lambda: requests("p50 us", "median latency, µs"),
     "p99": lambda: requests("p99 us", "99th percentile, µs"),
     "resources": resources,
+    "anonymous": lambda: [[row[0], *row[2:]] for row in tables_of("keys")[4] if "etcd" not in row[1]],
     "change": lambda: tables_of("change")[0],
     "rollout": lambda: tables_of("rollout")[0],
 }

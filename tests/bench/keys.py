@@ -157,22 +157,29 @@ def measure_restart(cluster):
     return [sum(size for path, size in sizes.items() if path.parent.name != "wal"), sum(sizes.values()), time.monotonic() - start]
 
 
+def memory_row(moment, name, cluster):
+    return [moment, name, max(cluster.rss_bytes()) / 2**20, max(node.own_bytes() for node in cluster) / 2**20]
+
+
 def run(options, directory, emit):
     with contextlib.ExitStack() as stack:
-        clusters, filled = [], []
+        clusters, filled, memory = [], [], []
         for name, program in options.servers:
             place = os.path.join(directory, name)
             os.mkdir(place)
             cluster = start_cluster(stack, options, name, program, place)
             clusters.append((name, cluster))
             _, seconds, _, _ = run_load(options, cluster, "fill")
+            memory.append(memory_row("after loading", name, cluster))
             filled.append([name, options.keys / seconds, max(cluster.rss_bytes()) / 2**20, *measure_restart(cluster)])
         emit(table(["server", "keys put a second", "MiB then", "store on disk, MiB", "with the WAL", "restart, s"], filled))
         cells = [tuple(map(int, cell.split("x"))) for cell in options.cells.split(",")]
         emit(table(bench.HEADS, [row for work in WORK for cell in cells for row in rows_of(options, clusters, work, cell)]))
         emit(table(["server", "MiB after all of the above"], [[name, max(cluster.rss_bytes()) / 2**20] for name, cluster in clusters]))
+        memory += [memory_row("after all workloads", name, cluster) for name, cluster in clusters]
         heads = ["server", f"a range of {min(options.keys, LARGE_RANGE_KEYS)} keys, ms", "the slowest get beside it, ms", "of all rounds"]
         emit(table(heads, [large_range_row(options, name, cluster) for name, cluster in clusters]))
+        emit(table(["MiB", "server", "resident", "anonymous"], memory))
 
 
 def main():
