@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/access/caller.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@
 #include "fsd/client/process.h"
 
 #define GROUPS_USUAL 32
+#define POLL_NS (20 * NS_PER_MS)
 #define OLD_MODES_NS NS_PER_S /* from the kernel's check to its open request, at most */
 
 bool caller_needs_checks(fuse_req_t req)
@@ -69,11 +71,11 @@ static bool may_have_checked_old_modes(const struct op *op, const struct ino *fi
     return op->begun_ns - file->modes_changed_ns < OLD_MODES_NS || !state_is_invalidated(op->fs, file);
 }
 
-bool caller_has_lost_read_access(struct op *op, struct ino *file, int flags)
+static bool denies_reading(struct op *op, struct ino *file)
 {
     uid_t owner = attr_uid(op->fs, attr_belong(file) ? &file->attributes : NULL);
 
-    if ((flags & O_ACCMODE) == O_WRONLY || !may_have_checked_old_modes(op, file) || caller_may_open(op, file, O_RDONLY))
+    if (caller_may_open(op, file, O_RDONLY))
         return false;
     return !process_has_capability(op_pid(op), CAP_DAC_READ_SEARCH, owner) && !process_has_capability(op_pid(op), CAP_DAC_OVERRIDE, owner);
 }
@@ -85,6 +87,73 @@ bool caller_has_lost_write_access(struct op *op, struct ino *file)
     if (!may_have_ignored_modes(op, file) || caller_may_open(op, file, O_WRONLY))
         return false;
     return !process_has_capability(op_pid(op), CAP_DAC_OVERRIDE, owner);
+}
+
+/* Only the kernel knows the supplementary groups of a caller without a process ID. */
+static bool may_read_as_member(const struct op *op, struct ino *file)
+{
+    struct stat attr;
+
+    state_fill_newest_attr(op->fs, file, &attr);
+    return !op_pid(op) && attr.st_mode & S_IRGRP;
+}
+
+/* Returns whether the kernel may have checked an open that arrives at this time against the modes of earlier content. */
+static bool may_have_checked_old_content(const struct fs *fs, const struct ino *file, int64_t at_ns)
+{
+    if (!notifier_has_passed(fs->teller.notifier, file->modes_notice))
+        return true;
+    if (at_ns - file->modes_changed_ns >= OLD_MODES_NS)
+        return false;
+    return !file->linked || at_ns - file->changed_ns < OLD_MODES_NS;
+}
+
+/* The kernel checks its one retry against the new modes. That retry looks like any other open, so it must arrive after the doubtful ones. */
+static void retry_with_new_modes(struct op *op)
+{
+    int64_t now_ns = loop_now_ns(op->fs->loop);
+
+    if (now_ns < op_expiry_ns(op) && may_have_checked_old_content(op->fs, op->ino, now_ns))
+        op_pause_until(op, now_ns + POLL_NS, retry_with_new_modes);
+    else
+        op_fail(op, ESTALE);
+}
+
+/* A chmod also applies to the opens of a bind mount that still shows overwritten content. */
+static bool has_lost_access(struct op *op, int flags)
+{
+    struct ino *i = op->ino;
+
+    if ((flags & O_ACCMODE) != O_RDONLY || flags & O_TRUNC)
+        return caller_has_lost_write_access(op, i);
+    return attr_has_later_modes(i) && denies_reading(op, i->heir) && !may_read_as_member(op, i->heir);
+}
+
+bool caller_confirm_open(struct op *op, int flags)
+{
+    if (has_lost_access(op, flags)) {
+        op_fail(op, EACCES);
+        return false;
+    }
+    if ((flags & O_ACCMODE) == O_WRONLY || !may_have_checked_old_modes(op, op->ino) || !denies_reading(op, op->ino))
+        return true;
+    if (!may_read_as_member(op, op->ino)) {
+        op_fail(op, EACCES);
+        return false;
+    }
+    if (!may_have_checked_old_content(op->fs, op->ino, op->begun_ns))
+        return true;
+    retry_with_new_modes(op);
+    return false;
+}
+
+bool caller_needs_current_modes(const struct op *op)
+{
+    const struct ino *i = op->ino;
+
+    if (!caller_needs_checks(op->req) || !i->retired || i->removed)
+        return false;
+    return !i->heir || attr_has_later_modes(i);
 }
 
 bool caller_is_bound_by_sticky_bit(struct op *op, struct ino *dir)

@@ -15,10 +15,12 @@ void caller_read_user(fuse_req_t req, struct local_user *ret_user);
 /* Returns whether the file's modes let the caller open it with these flags. */
 bool caller_may_open(struct op *op, struct ino *file, int flags);
 /*
- * Returns whether an open that the kernel has allowed would read content that is only for other users. Just after a change of the modes,
- * the kernel may have checked the earlier ones.
+ * Checks an open of op->ino that the kernel has allowed, perhaps against the modes from before a change. If it returns false, the op has
+ * failed or will fail.
  */
-bool caller_has_lost_read_access(struct op *op, struct ino *file, int flags);
+bool caller_confirm_open(struct op *op, int flags);
+/* Returns whether a writer that comes through a bind mount or /proc has to go to the file's named inode, because op->ino may lack its modes. */
+bool caller_needs_current_modes(const struct op *op);
 /* Returns whether the caller may not write a file whose new modes the kernel may have ignored (fsd/tree/watched_file.h). */
 bool caller_has_lost_write_access(struct op *op, struct ino *file);
 /* Returns whether the caller may remove only its own entries from `dir`, which may be NULL. */

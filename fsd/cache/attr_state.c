@@ -12,7 +12,8 @@
 #include "fsd/client/watch.h"
 #include "fsd/view_ops.h"
 
-#define DIR_MODE 0777 /* less the umask */
+#define REFRESHES_MAX 3u /* for one event; a further change can overtake each response */
+#define DIR_MODE 0777    /* less the umask */
 #define FILE_MODE 0666
 #define BLOCK_BYTES 512 /* of st_blocks */
 #define IO_BYTES 4096
@@ -28,11 +29,16 @@ int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv)
     return kv->create_time ? kv->create_time : revclock_when(&fs->store->revclock, kv->create_revision);
 }
 
-static bool has_same_modes(const struct attributes *a, const struct attributes *b)
+bool attr_has_same_modes(const struct attributes *a, const struct attributes *b)
 {
     unsigned different = (a->set ^ b->set) & (ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID);
 
     return !different && a->mode == b->mode && a->uid == b->uid && a->gid == b->gid;
+}
+
+bool attr_has_later_modes(const struct ino *i)
+{
+    return i->heir && !attr_has_same_modes(&i->attributes, &i->heir->attributes);
 }
 
 static void retain(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
@@ -41,8 +47,10 @@ static void retain(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
 
     attributes_read_retained(&i->attributes, kv, kv ? attr_commit_ns(fs, kv) : 0, &fs->arena);
     i->file_id = i->kind == INO_FILE ? attributes_id_of(&i->attributes, i->create_rev) : 0;
-    if (i->lookups && !has_same_modes(&before, &i->attributes))
+    if (i->lookups && !attr_has_same_modes(&before, &i->attributes)) {
         i->modes_changed_ns = loop_now_ns(fs->loop);
+        i->modes_notice = fs->teller.last;
+    }
 }
 
 void attr_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, int64_t rev)
@@ -348,12 +356,51 @@ void attr_written(struct fs *fs, enum ino_kind kind, struct slice key, struct sl
     }
 }
 
+static void request_refresh(struct op *op);
+
+static void on_refreshed(struct op *op, enum status st, struct slice response)
+{
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
+    const Mvccpb__KeyValue *file = r && r->header ? txn_kv(r, 0) : NULL;
+    struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, buf_slice(&op->key));
+
+    if (!file || !i || i->attributes_known) {
+        op_end(op);
+        return;
+    }
+    if (file->mod_revision == i->mod_rev) {
+        attr_take(op->fs, i, txn_kv(r, 1), r->header->revision);
+        copy_to_retired(op->fs, i, NULL, i->mod_rev);
+    }
+    if (i->attributes_known || ++op->attempts >= REFRESHES_MAX || !op_pause(op, request_refresh))
+        op_end(op);
+}
+
+static void request_refresh(struct op *op)
+{
+    buf_clear(&op->request);
+    txn_range(&op->request, TXN_THEN, &(struct range_args){.key = buf_slice(&op->key), .keys_only = true});
+    attr_request(&op->request, INO_FILE, buf_slice(&op->key), 0, false);
+    op_call(op, PATH_TXN, true, on_refreshed);
+}
+
+/* Reads a file's attributes before a call needs them, so that the file stays readable during a later outage. */
+static void refresh_in_background(struct fs *fs, const struct ino *i)
+{
+    struct op *op = op_new(fs, NULL, "stat");
+
+    buf_append_slice(&op->key, ino_key(i));
+    op->linearizable = true;
+    request_refresh(op);
+}
+
 /* Attributes of another file, or their deletion, may mean that this file is gone. They are then marked unknown. */
 static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
 {
     struct attributes_file f = file_of(i);
     struct attributes a = {0};
     struct file_identity identity;
+    bool was_known = i->attributes_known;
 
     if (i->attributes_rev >= e->kv->mod_revision || i->content_due_rev > e->kv->mod_revision)
         return;
@@ -368,8 +415,11 @@ static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
         return;
     }
     i->attributes_known = a.rev && attributes_belong(&a, &f) && attributes_are_of_link(&a, &f) == attr_is_link(i);
-    if (e->kv->mod_revision > fs_watch_rev(fs) && !TAILQ_EMPTY(&i->readers))
-        i->attributes_known = false; /* the readers may keep older content than these attributes are for */
+    if (e->kv->mod_revision > fs_watch_rev(fs) && !TAILQ_EMPTY(&i->readers)) {
+        i->attributes_known = false;                /* the readers may keep older content than these attributes are for */
+        if (was_known && !fs->store->reports_sizes) /* raftd repeats the event on the watch of the files */
+            refresh_in_background(fs, i);
+    }
     if (i->attributes_known) {
         retain(fs, i, e->kv);
         i->attributes_rev = e->kv->mod_revision;

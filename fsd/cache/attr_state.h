@@ -55,6 +55,10 @@ int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv);
 uid_t attr_uid(const struct fs *fs, const struct attributes *stored);
 /* Sets only the mode, the owner and the group that i would show with these attributes. NULL stands for the defaults. */
 void attr_fill_owner(const struct fs *fs, const struct ino *i, const struct attributes *stored, struct stat *ret_attr);
+/* Returns whether both have the same mode, owner and group. */
+bool attr_has_same_modes(const struct attributes *a, const struct attributes *b);
+/* Returns whether a retired inode, which keeps the modes of its own content, has an heir with other ones. */
+bool attr_has_later_modes(const struct ino *i);
 /* Returns the size that matches the kernel's cached pages. */
 uint64_t state_size(const struct fs *fs, const struct ino *i);
 /* Call it before a reply with that size. The kernel then ignores a size whose extension may not have dropped the last page yet. */

@@ -60,6 +60,7 @@ struct ino {
     int64_t attributes_due_rev; /* the content needs the attributes of this revision or a later one (fsd/cache/torn.h) */
     int64_t content_due_rev;    /* of the newest event of the attribute key, until a response is as new */
     int64_t modes_changed_ns;   /* when the mode or an owner last changed without a call on this inode; 0: never */
+    uint64_t modes_notice;      /* the last notice that was queued before that change */
     bool attributes_known;  /* the watch keeps them true */
     bool told_link;         /* the kernel knows it as a symbolic link, else as a file: for as long as it counts look-ups */
     /* what the kernel has cached of it */

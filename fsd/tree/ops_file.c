@@ -259,14 +259,8 @@ static void reply_open(struct op *op)
     if (waits_for_seat(op))
         return;
     i = op->ino;
-    if (!o->wants_handle && !(o->fi.flags & OPENED_BY_EXEC) && caller_has_lost_read_access(op, i, o->fi.flags)) {
-        op_fail(op, EACCES);
+    if (!o->wants_handle && !(o->fi.flags & OPENED_BY_EXEC) && !caller_confirm_open(op, o->fi.flags))
         return;
-    }
-    if (!o->wants_handle && opening_changes(o->fi.flags) && caller_has_lost_write_access(op, i)) {
-        op_fail(op, EACCES);
-        return;
-    }
     fh = fh_open(op);
     fh->creates = o->wants_handle;
     if (o->wants_handle)
@@ -316,6 +310,8 @@ static enum open_attempt classify_attempt(const struct op *op, bool writes)
     uint64_t rejected = open_retries_find(&op->fs->ops->retries, ino_key(i), op_pid(op), op->begun_ns);
     enum open_attempt attempt = estale_attempt(rejected, i->id, op_pid(op));
 
+    if (attempt == ATTEMPT_SAME_INODE && writes && caller_needs_current_modes(op))
+        return ATTEMPT_UNKNOWN;
     if (attempt != ATTEMPT_UNKNOWN || writes)
         return attempt;
     if (!((const struct opening *)op->own)->may_be_retry)

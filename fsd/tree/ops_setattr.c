@@ -376,7 +376,7 @@ static void begin(struct op *op)
     const struct ino *i = op->ino->heir ? op->ino->heir : op->ino;
 
     op->attempts = 0;
-    if (!i->create_rev || !i->attributes_rev) {
+    if (!i->create_rev || !i->attributes_rev || attr_has_later_modes(op->ino)) {
         read_state(op);
         return;
     }

@@ -25,8 +25,9 @@ static bool may_become_unused(const struct ino *i, int64_t now_ns)
 static void take_revision(struct fs *fs, struct ino *outdated, const struct ino *current)
 {
     ino_copy_revision(&fs->table, outdated, current);
+    if (!attr_has_same_modes(&outdated->attributes, &current->attributes))
+        outdated->modes_changed_ns = loop_now_ns(fs->loop);
     attr_inherit(outdated, current);
-    outdated->modes_changed_ns = loop_now_ns(fs->loop);
     outdated->known = outdated->stays_torn = false;
     outdated->page_rev = 0;
     outdated->grown = 0; /* the open drops the pages */

@@ -118,3 +118,15 @@ def test_a_whole_revision_is_read_without_the_store(store, mount_on, publish):
             mount.wait_idle(ignore=["delayed-invalidations"])
             with proxy.refusing("KV/Txn", UNKNOWN, "no"):
                 assert read(mount.at("app/f")) == content
+
+
+def test_an_open_file_is_read_without_the_store_after_a_chmod(store, mount_on, publish, there):
+    publish(*PUBLIC)
+    with Gateway(store.leader().client_port) as proxy:
+        mount = mount_on(None, "allow_other", source=proxy.url)
+        mount.wait_idle()
+        with open(mount.at("app/f"), "rb"):
+            os.chmod(there.linearizable("app/f"), 0o640)
+            mount.wait_idle(ignore=["delayed-invalidations"])
+            with proxy.refusing("KV/Txn", UNKNOWN, "no"):
+                assert read(mount.at("app/f")) == PUBLIC[0]

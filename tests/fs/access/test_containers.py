@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Changes of content and modes, as a container sees them: through a bind mount of one file, or from another PID namespace."""
+
+import contextlib
+import os
+import subprocess
+
+import mounts
+import pytest
+from access.local_users import GROUP, USER, run_as_user
+from conftest import PATIENT, sh, write
+
+SOON = ["delayed-invalidations"]
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+
+
+@pytest.fixture
+def apart(raftfs, store, prefix, tmp_path):
+    """A mount whose callers have no process ID."""
+    (program := tmp_path / "apart").write_text(f'#!/bin/sh\nexec unshare --pid --fork --kill-child {raftfs} "$@"\n')
+    program.chmod(0o755)
+    with mounts.Mount(str(program), store.leader().client_url, [f"prefix={prefix}", "allow_other", PATIENT]) as mount:
+        yield mount
+
+
+@contextlib.contextmanager
+def bound(mount, name):
+    """Yields the path of a bind mount of that file."""
+    target = mount.at("bound")
+    write(target, b"")
+    mount.wait_idle(ignore=SOON)
+    subprocess.run(["mount", "--bind", mount.at(name), target], check=True)
+    try:
+        yield target
+    finally:
+        subprocess.run(["umount", target], check=False)
+
+
+@pytest.mark.parametrize(("change", "content"), [("chmod 640 f", "1"), ("chmod 640 f; printf 2 > f", "2")], ids=["mode", "both"])
+def test_a_member_of_the_group_reads_just_after_a_chmod(apart, there, change, content):
+    sh(f"printf 1 > f; chgrp {GROUP} f", cwd=there.path)
+    apart.wait_idle(ignore=SOON)
+    assert run_as_user(apart, "cat f") == "1"
+    sh(change, cwd=there.path)
+    apart.wait_idle(ignore=SOON)
+    assert "Permission denied" in run_as_user(apart, "cat f")
+    assert run_as_user(apart, "cat f", groups=[GROUP]) == content
+
+
+@pytest.mark.parametrize("stays_open", [True, False])
+def test_a_chmod_reaches_a_bound_file_that_was_overwritten(store, mount_on, there, keys, stays_open):
+    mount = mount_on(store.leader(), "allow_other")
+    sh(f"printf old > f; chown {USER} f; chmod 666 f", cwd=there.path)
+    with bound(mount, "f") as path, open(path, "rb") as reader:
+        assert reader.read() == b"old"
+        sh("printf new > f", cwd=there.path)
+        mount.wait_idle(ignore=SOON)
+        if not stays_open:
+            reader.close()
+        sh("chown 0 f; chmod 600 f", cwd=there.path)
+        mount.wait_idle(ignore=SOON)
+        for command in "printf x >> bound", "cat bound":
+            assert "Permission denied" in run_as_user(mount, command), command
+        assert "changing permissions" in run_as_user(mount, "chmod 777 bound")
+        os.chmod(there.at("f"), 0o646)
+        mount.wait_idle(ignore=SOON)
+        assert run_as_user(mount, "printf er >> bound") == ""
+    assert keys.get(b"f") == b"newer"
