@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Every step of the CI is a script that anybody can run, and what reads source code is a test like any other.
-CHECKS = scripts/check-events scripts/check-includes scripts/check-links scripts/check-manual scripts/check-planted scripts/check-shell scripts/tidy
+CHECKS = scripts/check-events scripts/check-includes scripts/check-links scripts/check-manual scripts/check-map scripts/check-planted \
+	scripts/check-shell scripts/tidy
 dist_noinst_SCRIPTS += $(CHECKS) scripts/build scripts/check scripts/install-deps scripts/install-docs scripts/stages scripts/summary scripts/test scripts/try \
 	scripts/check-new scripts/no-services tests/scripts/test_check.sh tests/scripts/test_checks tests/scripts/test_lock_holder.sh tests/scripts/test_mount_helper.sh tests/scripts/test_try.sh tests/scripts/test_new_files \
 	tests/scripts/test_units.sh

@@ -12,7 +12,8 @@ from pages import anchors, without_blocks
 
 CODE_SPAN = re.compile(r"`[^`\n]*`")
 LINK = re.compile(r"\]\(([^)\s]+)[^)]*\)|^\[[^]]+\]: +(\S+)", re.MULTILINE)
-PAGE_DIRECTORIES = ("doc", "examples", "scripts", "tests")  # a search of the whole tree would enter build directories and mounts
+# A search of the whole tree would enter build directories and mounts.
+PAGE_DIRECTORIES = ("ctl", "doc", "examples", "fsd", "mvcc", "net", "raftd", "scripts", "tests")
 
 
 def broken_links(path):
