@@ -60,8 +60,6 @@ main_tests = $(filter-out tests/sim/test_sim,$(filter $(check_PROGRAMS),$(TESTS)
 	tests/fs/test_write.py tests/fs/test_two_mounts.py tests/fs/tree/test_rename.py tests/fs/locks/test_locks.py \
 	tests/fs/views/test_lease_view.py tests/fs/views/test_revisions.py tests/fs/test_embedded.py tests/fs/identity/test_races.py \
 	tests/sync/test_sync.py tests/sync/test_waves.py tests/sync/test_undo.py tests/sync/test_signatures.py
-# What scripts/test --all adds.
-other_tests = $(filter-out $(main_tests),$(TESTS))
 
 # $(call tests_at,PATH...) selects the tests that are one of these files or in one of these folders. A C test is also found by its source.
 test_paths = $(1) $(1).c $(foreach source,$($(subst /,_,$(1))_SOURCES),$(if $(filter test_%,$(notdir $(source))),$(source)))
@@ -84,16 +82,15 @@ sanitizer_tests = $(check_PROGRAMS) tests/examples/test_three_node.sh $(filter-o
 	tests/cluster/test_partial_partition.py tests/cluster/test_damage.py tests/rounds/test_rounds.py tests/cluster/test_segments.py \
 	tests/fs/client/test_dead_leader.py tests/fs/tree/test_directory_times.py,$(pytest_files))
 
-# Those in which threads meet, for a build with --enable-sanitizer=thread.
-threaded_tests = test_password test_wal_threads test_mvcc test_net_loop test_net_resolver
-# The stage threads also runs these, which reach the threads of raftd and raftfs. A report in a process's log fails its test.
-threaded_process_tests = tests/cluster/test_replication.py tests/cluster/test_snapshot.py tests/cluster/test_hash.py \
+# What the stage threads runs under TSan: the tests that reach several threads. A report in a process's log fails its test.
+threaded_tests = test_password test_wal_threads test_mvcc test_net_loop test_net_resolver \
+	tests/cluster/test_replication.py tests/cluster/test_snapshot.py tests/cluster/test_hash.py \
 	tests/cluster/test_names.py tests/cluster/api/test_cold_reads.py tests/cluster/auth/test_users.py tests/cluster/server/test_metrics.py \
 	tests/cluster/storage/test_compaction.py tests/cluster/storage/test_own_backups.py tests/cluster/tls/test_tls_refusals.py \
 	tests/cluster/tls/test_tls_renewal.py tests/cluster/tls/test_tls_revocation.py \
 	tests/fs/test_two_mounts.py tests/fs/client/test_keep.py tests/fs/inotify/test_inotify.py tests/fs/views/test_following.py
-check-threads: $(threaded_tests)
-	for test in $(threaded_tests); do ./$$test || exit 1; done
+check-threads: $(filter-out %.py,$(threaded_tests))
+	for test in $^; do ./$$test || exit 1; done
 .PHONY: check-threads
 
 include tests/bench/local.mk

@@ -95,7 +95,8 @@ mkdir "$dir/.ci"
 cp "$src/.ci/allowed-skips" "$dir/.ci"
 printf '#!/bin/sh\necho "cost: 1.0 s of CPU in 2 s: t"\necho "3 passed, 0 failed, 1 skipped"\n' >"$dir/scripts/test"
 printf '#!/bin/sh\nexit 1\n' >"$dir/scripts/install-deps"
-chmod 755 "$dir/scripts/test" "$dir/scripts/install-deps"
+echo '#!/bin/sh' >"$dir/scripts/check"
+chmod 755 "$dir/scripts/check" "$dir/scripts/test" "$dir/scripts/install-deps"
 
 # expect_stages STAGES STATUS LINE...: the summary has those lines.
 expect_stages() {
@@ -112,13 +113,13 @@ expect_stages() {
     done
 }
 
-expect_stages 'main quick+main' 0 '== all stages passed in .*' '9 passed, 0 failed, 3 skipped' 'cost: 1.0 s of CPU in 2 s: t'
-for stages in 'lint main' 'main lint' lint+main main+lint; do
+expect_stages 'quick quick+quick' 0 '== all stages passed in .*' '9 passed, 0 failed, 3 skipped' 'cost: 1.0 s of CPU in 2 s: t'
+for stages in 'lint quick' 'quick lint' lint+quick quick+lint; do
     expect_stages "$stages" 1 '== failed stages: lint' '3 passed, 0 failed, 1 skipped'
 done
-expect_stages 'lint+packages main+fuzz main' 1 '== failed stages: lint packages fuzz' '6 passed, 0 failed, 2 skipped'
+expect_stages 'lint+packages quick+fuzz quick' 1 '== failed stages: lint packages fuzz' '6 passed, 0 failed, 2 skipped'
 
-# expect_skip CI STAGES LINE STATUS SUMMARY: the stages main and kernel pass, and print that line.
+# expect_skip CI STAGES LINE STATUS SUMMARY: the stages quick and kernel pass, and print that line.
 expect_skip() {
     printf '#!/bin/sh\necho "%s"\n' "$3" >"$dir/scripts/test"
     export CI="$1"
@@ -126,8 +127,19 @@ expect_skip() {
 }
 mkdir -p "$dir/tests/kernels"
 ln -s "$dir/scripts/test" "$dir/tests/kernels/suite"
-expect_skip '' main 'skipped 9: /dev/fuse: No such file or directory' 0 '== all stages passed in .*'
-expect_skip true main 'skipped 9: /dev/fuse: No such file or directory' 1 '== failed stages: main'
-expect_skip true main+kernel 'SKIPPED needs root' 1 '== failed stages: main kernel'
-expect_skip true main+kernel 'skipped 1: they need peers, which scripts/test --full builds: a' 1 '== failed stages: kernel'
+expect_skip '' quick 'skipped 9: /dev/fuse: No such file or directory' 0 '== all stages passed in .*'
+expect_skip true quick 'skipped 9: /dev/fuse: No such file or directory' 1 '== failed stages: quick'
+expect_skip true quick+kernel 'SKIPPED needs root' 1 '== failed stages: quick kernel'
+expect_skip true quick+kernel 'skipped 1: they need peers, which scripts/test --full builds: a' 1 '== failed stages: kernel'
+
+# If one part of a stage fails, the other part still runs, and the stage fails.
+printf '#!/bin/sh\nexit 1\n' >"$dir/scripts/test"
+printf '#!/bin/sh\necho "1 passed, 0 failed, 0 skipped"\n' >"$dir/scripts/check"
+expect_stages quick 1 '== failed stages: quick' '1 passed, 0 failed, 0 skipped'
+mkdir "$dir/tests/packages"
+for version in 12 13; do
+    { cat "$dir/scripts/check" && echo "[ \$1 != $version ]"; } >"$dir/tests/packages/minimal-debian"
+    chmod 755 "$dir/tests/packages/minimal-debian"
+    expect_stages debian 1 '== failed stages: debian' '2 passed, 0 failed, 0 skipped'
+done
 exit $failed

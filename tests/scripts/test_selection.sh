@@ -43,7 +43,7 @@ selected() {
 selected --all | sort >all
 selected >main
 # shellcheck disable=SC2046 # several words
-scripts/stages $(sed -n 's/.* scripts\/stages //p' "$src/.ci/run" | tr + ' ' | xargs -n 1 | grep -xE 'main|rest|quick') | grep -v '^==' | sort >gate
+scripts/stages $(sed -n 's/.* scripts\/stages //p' "$src/.ci/run" | tr + ' ' | xargs -n 1 | grep -x quick) | grep -v '^==' | sort >gate
 diff all gate || fail "the gate does not run each test of --all exactly once"
 for test in tests/guide/test_tutorial.py tests/sim/test_few_seeds.sh tests/fuzz/fuzz_frame $(grep '^test_' all); do
     grep -qx "$test" main || fail "scripts/test does not run $test"
