@@ -394,6 +394,11 @@ static void refresh_in_background(struct fs *fs, const struct ino *i)
     request_refresh(op);
 }
 
+static bool has_any_reader(const struct ino *i)
+{
+    return !TAILQ_EMPTY(&i->readers) || !TAILQ_EMPTY(&i->retirees);
+}
+
 /* Attributes of another file, or their deletion, may mean that this file is gone. They are then marked unknown. */
 static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
 {
@@ -415,7 +420,7 @@ static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
         return;
     }
     i->attributes_known = a.rev && attributes_belong(&a, &f) && attributes_are_of_link(&a, &f) == attr_is_link(i);
-    if (e->kv->mod_revision > fs_watch_rev(fs) && !TAILQ_EMPTY(&i->readers)) {
+    if (e->kv->mod_revision > fs_watch_rev(fs) && has_any_reader(i)) {
         i->attributes_known = false;                /* the readers may keep older content than these attributes are for */
         if (was_known && !fs->store->reports_sizes) /* raftd repeats the event on the watch of the files */
             refresh_in_background(fs, i);

@@ -58,13 +58,22 @@ bool torn_rejects_stat(const struct op *op)
     return op->ino->stays_torn && !ino_is_open(op->ino) && !open_retries_is_recent(&op->fs->ops->retries, op_pid(op), op->begun_ns);
 }
 
+int64_t torn_past_rev(const struct ino *i)
+{
+    if (i->attributes_rev < i->mod_rev)
+        return i->mod_rev;
+    if (i->content_due_rev && i->attributes.rev > i->mod_rev) /* the event of the attributes came first */
+        return i->attributes.rev - 1;
+    return 0;
+}
+
 bool torn_needs_past_attributes(const struct op *op)
 {
     const struct ino *i = op->ino;
 
     if (!i->stays_torn || i->file || op->fh)
         return false;
-    return i->attributes_rev < i->mod_rev && grpc_channel_is_connected(op->fs->channel);
+    return torn_past_rev(i) && grpc_channel_is_connected(op->fs->channel);
 }
 
 bool torn_request_progress(struct fs *fs)

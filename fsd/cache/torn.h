@@ -22,7 +22,9 @@ void torn_note_event(struct fs *fs, const struct ino *i, int64_t rev);
 void torn_note_removal(const struct fs *fs, struct ino *i);
 /* Returns whether a getattr has to fail with ESTALE, so that the kernel looks up the file that has the name of op->ino now. */
 bool torn_rejects_stat(const struct op *op);
-/* Returns whether a getattr that cannot be rejected has to read the attributes at the revision of the inode's content. */
+/* Returns a revision whose attributes fit the content of an inode that stays torn, or 0 if its own do. */
+int64_t torn_past_rev(const struct ino *i);
+/* Returns whether a getattr that cannot be rejected has to read those attributes. */
 bool torn_needs_past_attributes(const struct op *op);
 /* Requests a progress notification if an event has torn an inode since the last one, and returns whether that is so. */
 bool torn_request_progress(struct fs *fs);

@@ -328,8 +328,10 @@ static void on_past_attributes(struct op *op, enum status st, struct slice respo
 {
     const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
 
-    if (r)
-        attr_take(op->fs, op->ino, txn_kv(r, 0), op->ino->mod_rev);
+    if (r && op->ino->stays_torn) {
+        op->ino->attributes_rev = torn_past_rev(op->ino);
+        attr_take(op->fs, op->ino, txn_kv(r, 0), op->ino->attributes_rev);
+    }
     op->ino->stays_torn = false; /* an fstat(2) must not fail, not even after a compaction */
     on_found(op, op->ino);
 }
@@ -337,7 +339,7 @@ static void on_past_attributes(struct op *op, enum status st, struct slice respo
 static void read_past_attributes(struct op *op)
 {
     buf_clear(&op->request);
-    attr_request(&op->request, INO_FILE, ino_key(op->ino), op->ino->mod_rev, true);
+    attr_request(&op->request, INO_FILE, ino_key(op->ino), torn_past_rev(op->ino), true);
     op_call(op, PATH_TXN, true, on_past_attributes);
 }
 
