@@ -178,11 +178,19 @@ static bool has_waiting_notice(const struct fs *fs, const struct ino *i)
     return !state_is_invalidated(fs, i) || !notifier_is_done(fs->tree->sized_replies.notifier, i->extension);
 }
 
+/* While the inode is shrinking, the kernel may have yet to apply the reply that gave another reader the right size. */
+static bool kernel_has_size(const struct fh *fh)
+{
+    const struct ino *i = fh->ino;
+
+    return !i->is_shrinking && i->kernel_size.least == size_of(fh) && i->kernel_size.most == size_of(fh);
+}
+
 void page_cache_open(struct fs *fs, struct fuse_file_info *fi)
 {
     struct fh *fh = fh_of(fi);
     struct ino *i = fh->ino;
-    bool has_size = i->kernel_size.least == size_of(fh) && i->kernel_size.most == size_of(fh);
+    bool has_size = kernel_has_size(fh);
 
     /* A program that writes a file knows its size without asking. execve(2) only maps it, and several processes may fault on one page. */
     fh->pages.is_trusted = fh->writable || fi->flags & OPENED_BY_EXEC || (fh->cached && has_size);
