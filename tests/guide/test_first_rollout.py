@@ -4,6 +4,7 @@
 import shutil
 
 import machines as machines_module
+import pages
 import pytest
 from walkthrough import install, refusal, wait_for
 
@@ -58,3 +59,32 @@ def test_the_page(page, machines):
     assert ci.run("raftctl log /app --limit 1").endswith("\tThe database cannot take the load\n")
     print(guide.run(machines))
     assert running(machines) == ["25"] * 4 and ci.run("raftctl rollout /app").count(" oncall@example.com ") == 4
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("machines", [ADDRESSES], indirect=True, ids=["fleet"])
+def test_hosts_in_use_go_through_a_bad_edit_and_an_outage(machines):
+    guide, a, ci = pages.Page(pages.find("first-rollout.md")), machines["a"], machines["ci"]
+    install(machines, "abc")
+    machines.serve_ssh(*HOSTS)
+    guide.run(machines, until="4. Add the hosts")
+    machines["admin"].run(guide.remaining.pop(0).code)
+    sync = guide.remaining.pop(0).code
+    for name in HOSTS:
+        machines[name].run("mkdir /etc/app\necho 5 | tee /etc/app/workers /run/app.workers")
+        assert "--force" in refusal(machines[name], sync)
+        machines[name].run(f"grep -x 5 /etc/app/workers\n{sync} --force")
+    assert running(machines) == ["10"] * 4
+
+    a.run("echo 0 >/mnt/raftfs/app/workers\nsystemctl stop mnt-raftfs.mount")
+    wait_for(ci, "raftctl rollout /app | grep -c '^web.*altered' | grep -x 4")
+    for name in "abc":
+        machines[name].run("systemctl stop raftd")
+    machines["web1"].run("systemctl restart raftfs-sync@app")
+    ci.run(f"{SIGNED_WAVES}  # fails")
+    assert running(machines) == ["10"] * 4
+    for name in "abc":
+        machines[name].run("systemctl start raftd &")
+    wait_for(a, "raftctl undo /app --edits && raftctl rollout /app --wait")
+    guide.run(machines, until="Choose the first host, and tolerate failures")
+    assert running(machines) == ["20"] * 4

@@ -40,6 +40,20 @@ def test_a_leader_stops_its_service_and_stands_again(mounted, fault, repair):
 
 
 @pytest.mark.full
+def test_a_leader_replaces_a_running_service_and_outlasts_a_bad_edit(mounted):
+    """The running service is the leader of an earlier guide, which holds the same lock."""
+    mounted.run(f"cat >earlier <<'END'\necho $$ >pid; {SERVICE}\nEND\nmkdir /mnt/raftfs/jobs")
+    mounted.run("flock /mnt/raftfs/jobs/leader.lock sh earlier &")
+    wait_events(mounted, "start")
+    stand_for_election(mounted)
+    wait_for(mounted, "raftctl locks | grep -c leader.lock | grep -x 2")
+    mounted.run("mv service good\necho 'echo fail >>events; exit 1' >service\nkill $(cat pid)")
+    wait_events(mounted, "start stop fail fail")
+    mounted.run("mv good service")
+    wait_events(mounted, "start stop fail.* start$")
+
+
+@pytest.mark.full
 def test_a_leader_stands_again_after_a_partition(machines):
     a, b = machines["a"], machines["b"]
     machines.serve_ssh("a")
@@ -70,6 +84,9 @@ def test_the_counter_keeps_its_value(mounted, unit):
     mounted.run(f"mkdir /mnt/raftfs/jobs\necho 7 >/mnt/raftfs/jobs/runs\nsystemctl stop {unit}")
     assert not succeeds(mounted, counter)
     assert mounted.run(f"systemctl start {unit}\n{counter}\ncat /mnt/raftfs/jobs/runs") == "8\n"
+    mounted.run("echo eight >/mnt/raftfs/jobs/runs")
+    assert not succeeds(mounted, counter)
+    assert mounted.run("cat /mnt/raftfs/jobs/runs") == "eight\n"
 
 
 def test_the_page(page, mounted):

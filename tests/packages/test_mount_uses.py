@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """The recipes of mount-uses.md work with Debian's systemd, nginx and certbot. Pebble is the certificate authority.
 
-The machine b already serves a site with a certificate. Each recipe goes through a bad edit, an outage and a stopped mount.
+The machine b already serves a site with a certificate, has the cron job, polls the flag, and runs the service that registers. Each recipe
+goes through a bad edit, an outage and a stopped mount.
 """
 
 import contextlib
 import json
 import os
+import re
 import shutil
 
 import containers
@@ -28,6 +30,9 @@ echo 'server { listen 80; root /var/www/html; }' >/etc/nginx/sites-enabled/local
 mkdir -p /var/www/html
 echo local >/var/www/html/index.html
 systemctl enable --now nginx"""
+LOCAL_JOBS = """mkdir -p /etc/cron.daily
+for job in report rotate; do printf '#!/bin/sh\necho local %s\n' $job | install /dev/stdin /etc/cron.daily/$job; done"""
+START_SERVICE = "echo 'exec sleep 1d' >/root/web\nsystemd-run -u web sh /root/web"
 NGINX_PID = "systemctl show --property MainPID --value nginx"
 RENEW = "certbot renew --config-dir /mnt/raftfs/letsencrypt --force-renewal --no-random-sleep-on-renew"
 
@@ -75,6 +80,13 @@ def check_taken_port(a):
     assert "Reloaded" not in a.run("journalctl -u nginx")
     a.run("systemctl stop taken.socket")
     wait_answer([a], "moved")
+
+
+def check_moved_site(b):
+    b.run(f"echo 'server {{ listen 80; server_name {SITE}; return 200 own; }}' >/etc/nginx/sites-enabled/shop\nsystemctl reload nginx")
+    wait_answer([b], "own")
+    b.run("rm /etc/nginx/sites-enabled/shop\n/usr/local/sbin/reload-nginx")
+    wait_answer([b], "moved")
 
 
 def wait_current_certificate(machines):
@@ -131,6 +143,8 @@ def check_interruption(a, b, machine, unit):
     machine.run(f"systemctl stop {unit}")
     b.run("systemctl start nginx-reload")
     job, service, reload = b.start("/etc/cron.daily/report"), b.start(recipe("/hold")), b.start("systemctl reload nginx")
+    impatient = "cp -a /etc/cron.daily .\nsed -i s/3600/1/ cron.daily/report\nrun-parts --regex '^(report|rotate)$' cron.daily"
+    assert b.attempt(impatient).stdout == "local rotate\n"
     assert not run_certbots_timer(b)
     for process in service, reload:
         assert process.wait(containers.COMMAND_SECONDS) != 0
@@ -148,7 +162,11 @@ def check_interruption(a, b, machine, unit):
 
 
 def check_fstab_line(a):
-    """Nothing reaches the disk below the stopped mount of mount.md."""
+    """Nothing reaches the disk below the stopped mount of mount.md, or of the example in raftfs(8)."""
+    line = re.search("^none .*", (pages.SOURCE / "doc/raftfs.8").read_text(), re.M)[0].replace("config", "private")
+    a.run(f"echo {line} >>/etc/fstab\nsystemctl daemon-reload\nsystemctl start mnt-private.mount\nsystemctl stop mnt-private.mount")
+    assert "Operation not permitted" in a.attempt("echo 1 >/mnt/private/limit").stderr
+    a.run("sed -i /private/d /etc/fstab\nraftfs --unprotect /mnt/private\nrmdir /mnt/private")
     a.run("systemctl stop mnt-config.mount")
     assert "Operation not permitted" in a.attempt("echo 1 >/mnt/config/limit").stderr
     a.run("systemctl start mnt-config.mount")
@@ -160,6 +178,28 @@ def check_cron_job(a, b):
     days = "".join(job.communicate(timeout=containers.COMMAND_SECONDS)[0] for job in jobs).splitlines()
     assert [job.returncode for job in jobs] == [0] * 4
     assert days and len(days) == len(set(days))  # midnight may pass
+    assert "local report" not in days
+
+
+def check_registered_service(b):
+    listed = "cat /mnt/raftfs/services/* | grep -c b:80 | grep -x"
+    b.run("cat >web\nsystemctl restart web", stdin=f"{recipe('/hold')}\nexec sleep 1d")
+    b.wait_for(f"{listed} 2")
+    b.run("systemctl stop web")
+    b.wait_for(f"{listed} 1")
+
+
+def check_extra_options(b):
+    """Checks what mount.md says about /etc/default/mnt-raftfs and a remount."""
+
+    def flags_after(command):
+        return set(b.run(f"{command}\nfindmnt -no OPTIONS /mnt/raftfs").split(",")) & {"ro", "noexec", "noatime"}
+
+    for start, flags in ("export ", set()), (r"\xef\xbb\xbf", set()), ("", {"noexec", "noatime"}):
+        b.run(f"printf '{start}RAFTFS_EXTRA_OPTIONS=noexec,noatime\n' >/etc/default/mnt-raftfs\nsystemctl reset-failed")
+        assert flags_after("systemctl restart mnt-raftfs.mount") == flags
+    assert flags_after("raftfs -o remount,ro /mnt/raftfs") == {"ro"}
+    assert flags_after("raftfs -o remount,noexec /mnt/raftfs") == {"noexec"}
 
 
 def test_the_page(machines):
@@ -170,11 +210,17 @@ def test_the_page(machines):
         for name in "concepts.md", "replacing.md", "mount.md", "leases-and-locks.md":
             page(name).run(on_a)
         check_fstab_line(a)
-        nginx = b.run(NGINX_PID)
+        check_extra_options(b)
+        b.run(f"{LOCAL_JOBS}\n{START_SERVICE}\necho on >/mnt/raftfs/flags/freeze")
+        nginx, poller = b.run(NGINX_PID), b.start(recipe("until ["))
         uses.run(shells, until="Share certbot's certificates")
         check_edits(a, b)
         check_taken_port(a)
+        check_moved_site(b)
+        assert poller.poll() is None
         uses.run(shells)
+        assert poller.wait(containers.COMMAND_SECONDS) == 0
+        check_registered_service(b)
         check_timer(a, b)
         check_renewal(a, b)
         check_cron_job(a, b)

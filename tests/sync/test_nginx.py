@@ -7,6 +7,7 @@ import os
 import pathlib
 import shutil
 import signal
+import socket
 import subprocess
 
 import pytest
@@ -179,4 +180,29 @@ def test_nginx_gets_good_configurations_and_never_a_broken_one(example, tmp_path
     assert [get(port) for port in ports] == ["version 1\n"] * 3
     assert run("stop") == "a stopped\nb stopped\nc stopped\n"
     run("start")
+    assert [get(port) for port in ports] == ["version 1\n"] * 3
+
+
+def test_the_example_survives_bad_edits_and_an_outage(example, tmp_path):
+    run, ports = example
+    original = (EXAMPLE / "site/hello.conf").read_text()
+    good = original.replace("version 1", "version 2")
+    run("ctl", "publish", fill(tmp_path / "site", {"hello.conf": good}), "/nginx", "--wait")
+
+    def check_answers():
+        assert [get(port) for port in ports] == ["version 2\n"] * 3
+
+    run("start")  # everything is already running
+    check_answers()
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        taken = fill(tmp_path / "site", {"hello.conf": f"{original}listen 127.0.0.1:{other.getsockname()[1]};"})
+        assert "rolled back" in run("ctl", "publish", taken, "/nginx", "--wait", status=1)
+    run("ctl", "put", "/nginx/hello.conf", "retrun 200;")
+    wait_until("all hosts reject the edit", lambda: run("ctl", "rollout", "/nginx").count("retrun") >= 3)
+    run("../three-node/stop")
+    check_answers()
+    run("start")
+    run("ctl", "undo", "/nginx", "--edits", "--wait")
+    check_answers()
+    run("ctl", "publish", EXAMPLE / "site", "/nginx", "--wait")
     assert [get(port) for port in ports] == ["version 1\n"] * 3

@@ -96,6 +96,15 @@ def test_the_guides_reload_of_nginx_fails_if_a_port_is_in_use(node, publish, sta
         wait_answer(home / "site", "three")
 
 
+def haproxy_processes(path):
+    with socket.socket(socket.AF_UNIX) as connection, contextlib.suppress(OSError):
+        connection.settimeout(PATIENCE_SECONDS)
+        connection.connect(str(path))
+        connection.sendall(b"show proc; quit\n")
+        return connection.recv(4096)
+    return b""
+
+
 def test_haproxy_gets_one_file(node, publish, start, tmp_path_factory):
     haproxy, home = find("haproxy"), tmp_path_factory.mktemp("haproxy")
 
@@ -105,7 +114,7 @@ def test_haproxy_gets_one_file(node, publish, start, tmp_path_factory):
         return f"global\n  maxconn 10\ndefaults\n  mode http\n{timeouts}frontend site\n  bind {home}/site\n  {answer}\n"
 
     file = fill(home / "etc", {"haproxy.cfg": config("package")}) / "haproxy.cfg"
-    with service(haproxy, "-W", "-db", "-f", file) as process:
+    with service(haproxy, "-W", "-S", home / "master", "-db", "-f", file) as process:
         wait_answer(home / "site", "package")
         publish({"haproxy.cfg": config("one")})
         reload = f"--reload=echo >> {home}/reloads; kill -USR2 {process.pid}"
@@ -116,6 +125,10 @@ def test_haproxy_gets_one_file(node, publish, start, tmp_path_factory):
             publish({"haproxy.cfg": config("bad") + "  nonsense\n"}, "--wait")
         assert (home / "reloads").read_text() == "\n" and file.read_text() == config("one")
         check_outage(node, home / "site", "one")
+        with socket.create_server(("127.0.0.1", 0)) as other:  # sync.md warns that this reload fails unnoticed
+            publish({"haproxy.cfg": config("taken") + f"  bind 127.0.0.1:{other.getsockname()[1]}\n"}, "--wait")
+            wait_until("the reload has failed", lambda: b"[failed: 1]" in haproxy_processes(home / "master"))
+        wait_answer(home / "site", "one")
         publish({"haproxy.cfg": config("two")}, "--wait")
         wait_answer(home / "site", "two")
 

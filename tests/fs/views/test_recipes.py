@@ -180,8 +180,11 @@ def test_configure_a_container(shell, running):
     (code,) = recipe("Configure a container")
     shell.write("/mnt/raftfs/app/limit", "1")
     shell.stub("app", 'trap "cp $1/limit $TOP/loaded" HUP; cp "$1/limit" "$TOP/loaded"; while :; do sleep 1000 & wait; done')
-    (shell.top / "config").mkdir()
-    running(code.replace("/config", f"{shell.top}/config"))
+    shell.write("config/app/limit", "local")
+    entry_point = code.replace("/config", f"{shell.top}/config")
+    assert "--force" in shell.run(f"({entry_point}) 2>&1")
+    assert (shell.read("config/app/limit"), shell.read("loaded")) == ("local", None)
+    running(entry_point.replace("--once", "--once --force"))
     wait_until("the service has started", lambda: shell.read("loaded") == "1")
     shell.write("/mnt/raftfs/app/limit", "2")
     wait_until("the service has reloaded", lambda: shell.read("loaded") == "2")
@@ -266,6 +269,15 @@ def test_a_service_is_listed_each_time_it_is_started(shell):
             finally:
                 service.kill()
     wait_until("they are gone", lambda: not os.listdir(shell.mount.at("services")))
+
+
+def test_only_a_replaced_entry_outlives_its_service(shell):
+    register = guide_block("mount-uses.md", "Register a service while it runs")
+    shell.write("/mnt/raftfs/services/earlier", "earlier\n")
+    for edit in "echo written >", "sed -i s/.*/replaced/":
+        shell.run(f"{register}{edit} /mnt/raftfs/services/${{lease##*/}}")
+    wait_until("the leases have ended", lambda: not os.listdir(shell.mount.at(".leases")))
+    assert shell.run("cat /mnt/raftfs/.linearizable/services/*") == "earlier\nreplaced\n"
 
 
 @pytest.mark.parametrize("failing", ["flock", "cat"])
