@@ -40,7 +40,11 @@ static void on_probe(void *arg, enum status st, struct slice message, struct sli
 /* A connected store gets the full request timeout, unless the offline cache can be served instead. */
 static bool keeps_waiting(const struct fs *fs, const bool *ending, int64_t until)
 {
-    return !*ending && ((grpc_channel_is_connected(fs->channel) && !offline_cache_has_tree(fs)) || loop_now_ns(fs->loop) < until);
+    if (*ending)
+        return false;
+    if (grpc_channel_is_connected(fs->channel) && !offline_cache_has_tree(fs))
+        return true;
+    return loop_now_ns(fs->loop) < until;
 }
 
 static enum status report_no_response(const struct fs *fs, const bool *ending, enum status st, struct error *ret_error)
@@ -211,14 +215,32 @@ int64_t contact_await(struct fs *fs, const struct mount_conf *c, const bool *end
     return until;
 }
 
+static bool is_worth_retrying(struct fs *fs, const struct mount_conf *c, enum status st, bool met_learner)
+{
+    if (!store_may_recover(st) && !store_may_fail_over(fs, st))
+        return false;
+    /* Only -o wait= waits for the promotion of a learner that is the one endpoint. */
+    if (met_learner && c->endpoint_count == 1)
+        return c->wait_ns != 0;
+    return true;
+}
+
+/* Returns whether the mount fails because only a learner has responded. st is the result of the last attempt. */
+static bool is_learner_the_cause(const struct fs *fs, enum status st, bool is_only_endpoint)
+{
+    if (!store_may_recover(st))
+        return false;
+    if (is_only_endpoint)
+        return st == ST_NOT_FOR_LEARNER;
+    return !offline_cache_has_tree(fs);
+}
+
 enum status contact_store(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)
 {
     enum status st = check_store(fs, c, ending, until, ret_error);
     bool is_alone = c->endpoint_count == 1, met_learner = st == ST_NOT_FOR_LEARNER;
 
-    /* Only -o wait= waits for the promotion of a learner that is the one endpoint. */
-    while ((store_may_recover(st) || store_may_fail_over(fs, st)) && !(met_learner && is_alone && !c->wait_ns) && !*ending &&
-           loop_now_ns(fs->loop) < until) {
+    while (is_worth_retrying(fs, c, st, met_learner) && !*ending && loop_now_ns(fs->loop) < until) {
         int64_t again_ns = loop_now_ns(fs->loop) + RETRY_MS * NS_PER_MS;
         do
             loop_run_once(fs->loop, RETRY_MS);
@@ -227,7 +249,7 @@ enum status contact_store(struct fs *fs, const struct mount_conf *c, const bool 
         st = check_store(fs, c, ending, until, ret_error);
         met_learner |= st == ST_NOT_FOR_LEARNER;
     }
-    if (met_learner && store_may_recover(st) && !*ending && (is_alone ? st == ST_NOT_FOR_LEARNER : !offline_cache_has_tree(fs)))
+    if (met_learner && !*ending && is_learner_the_cause(fs, st, is_alone))
         return error_set(ret_error, ST_NOT_FOR_LEARNER,
                          "%s: only a learner responds, and a learner cannot serve a mount: mount a voting member, or promote the learner "
                          "with etcdctl member promote",

@@ -23,17 +23,24 @@
 #define MOUNTS "/proc/self/mountinfo" /* proc(5): ID PARENT MAJOR:MINOR ROOT DIR OPTIONS - TYPE SOURCE OPTIONS */
 #define OUR_TYPE " - fuse.raftfs "    /* blanks in names are escaped there */
 
+static bool is_line_of_device(const char *line, unsigned major, unsigned minor)
+{
+    unsigned its_major, its_minor;
+
+    if (sscanf(line, "%*u %*u %u:%u", &its_major, &its_minor) != 2)
+        return false;
+    return its_major == major && its_minor == minor;
+}
+
 static bool is_raftfs(unsigned major, unsigned minor)
 {
     FILE *file = fopen(MOUNTS, "re");
-    unsigned its_major, its_minor;
     char *line = NULL;
     size_t cap = 0;
     bool found = false;
 
     while (file && !found && getline(&line, &cap, file) > 0)
-        found = sscanf(line, "%*u %*u %u:%u", &its_major, &its_minor) == 2 && its_major == major && its_minor == minor &&
-                strstr(line, OUR_TYPE);
+        found = is_line_of_device(line, major, minor) && strstr(line, OUR_TYPE);
     free(line);
     if (file)
         fclose(file);
@@ -71,7 +78,11 @@ static bool is_at_or_below(const char *dir, const char *path)
     CLEANUP(free_cleanup) char *top = realpath(dir, NULL), *real = realpath(path, NULL);
     size_t len = top ? strlen(top) : 0;
 
-    return top && real && strncmp(real, top, len) == 0 && (len == 1 || !real[len] || real[len] == '/');
+    if (!top || !real)
+        return false;
+    if (strncmp(real, top, len) != 0)
+        return false;
+    return len == 1 || !real[len] || real[len] == '/';
 }
 
 enum status mountpoint_check_outside(const char *dir, const char *path, struct error *ret_error)
@@ -93,7 +104,9 @@ static enum status unmount(const char *dir, struct error *ret_error)
     const char *const argv[] = {"fusermount3", "-u", "-z", "--", dir, NULL};
     struct subprocess p = {.argv = argv, .limit_s = SUBPROCESS_BRIEF_S};
 
-    if (umount2(dir, MNT_DETACH) == 0 || (errno == EPERM && subprocess_run(&p, NULL, ret_error) == ST_OK && p.status == 0))
+    if (umount2(dir, MNT_DETACH) == 0)
+        return ST_OK;
+    if (errno == EPERM && subprocess_run(&p, NULL, ret_error) == ST_OK && p.status == 0)
         return ST_OK;
     if (p.has_hung)
         return ST_IO;

@@ -40,10 +40,11 @@ static void on_ioctl(fuse_req_t req, fuse_ino_t id, unsigned cmd, void *arg, str
 {
     struct fs *fs = fs_of(req);
     bool is_root = fuse_req_ctx(req)->uid == 0;
+    bool sets_access = cmd == IOCTL_SET_READ_ONLY || cmd == IOCTL_SET_WRITABLE;
 
     if (is_root && cmd == IOCTL_HAS_OPTION && in_size) {
         fuse_reply_ioctl(req, has_option(fs, slice_of(in, strnlen(in, in_size))), NULL, 0);
-    } else if (is_root && !fs->options.inotify && (cmd == IOCTL_SET_READ_ONLY || cmd == IOCTL_SET_WRITABLE)) {
+    } else if (is_root && !fs->options.inotify && sets_access) {
         fs->options.read_only = cmd == IOCTL_SET_READ_ONLY;
         fuse_reply_ioctl(req, 0, NULL, 0);
     } else {
@@ -92,6 +93,7 @@ static enum status change_flags(const struct mount_conf *c, int fd, struct error
 {
     int has_inotify = query_option(fd, "inotify");
     unsigned long flags = MS_REMOUNT | MS_NOSUID | MS_NODEV;
+    unsigned long set_access = c->fs.read_only ? IOCTL_SET_READ_ONLY : IOCTL_SET_WRITABLE;
 
     if (has_inotify < 0)
         return error_set(ret_error, ST_IO, "%s: cannot remount a raftfs that is older than 0.8.0; unmount it and mount it again", c->dir);
@@ -103,8 +105,7 @@ static enum status change_flags(const struct mount_conf *c, int fd, struct error
     flags |= c->fs.read_only && !has_inotify ? MS_RDONLY : 0;
     flags |= mount_has_option(c, "noexec") ? MS_NOEXEC : 0;
     flags |= mount_has_option(c, "noatime") ? MS_NOATIME : MS_RELATIME;
-    if (mount(NULL, c->dir, NULL, flags, NULL) < 0 ||
-        (!has_inotify && ioctl(fd, c->fs.read_only ? IOCTL_SET_READ_ONLY : IOCTL_SET_WRITABLE, NULL) < 0))
+    if (mount(NULL, c->dir, NULL, flags, NULL) < 0 || (!has_inotify && ioctl(fd, set_access, NULL) < 0))
         return error_set(ret_error, ST_IO, "%s: cannot remount: %s", c->dir,
                          errno == EBUSY ? "a file is open for writing; close it first" : strerror(errno));
     return ST_OK;

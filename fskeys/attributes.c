@@ -42,16 +42,24 @@ void attributes_read(struct attributes *a, const Mvccpb__KeyValue *kv, int64_t t
     a->mtime_rev = m->mtime_rev ? m->mtime_rev : a->rev;
     a->file_id = attributes_file_id(slice_of(kv->value.data, kv->value.len));
     a->mode = m->mode;
-    a->set = (m->mode ? ATTRIBUTE_MODE : 0u) | (m->uid ? ATTRIBUTE_UID : 0u) | (m->gid ? ATTRIBUTE_GID : 0u) |
-             (m->mtime ? ATTRIBUTE_MTIME : 0u) | (m->atime ? ATTRIBUTE_ATIME : 0u);
-    if (m->uid)
+    if (m->mode)
+        a->set |= ATTRIBUTE_MODE;
+    if (m->uid) {
+        a->set |= ATTRIBUTE_UID;
         a->uid = m->uid->id;
-    if (m->gid)
+    }
+    if (m->gid) {
+        a->set |= ATTRIBUTE_GID;
         a->gid = m->gid->id;
-    if (m->mtime)
+    }
+    if (m->mtime) {
+        a->set |= ATTRIBUTE_MTIME;
         a->mtime = time_of(m->mtime, time_ns);
-    if (m->atime)
+    }
+    if (m->atime) {
+        a->set |= ATTRIBUTE_ATIME;
         a->atime = time_of(m->atime, time_ns);
+    }
 }
 
 void attributes_fini(struct attributes *a)
@@ -169,8 +177,9 @@ int attributes_change(const struct attributes *old, const struct attributes_chan
 {
     struct draft d;
     int error = 0;
+    bool builds_on_old = old && old->bytes && attributes_belong(old, f);
 
-    draft_begin(&d, old && old->bytes && attributes_belong(old, f) ? old : NULL, arena);
+    draft_begin(&d, builds_on_old ? old : NULL, arena);
     d.m->create_rev = f->create_rev;
     if (c->set & ATTRIBUTE_MODE)
         d.m->mode = c->mode;
@@ -248,8 +257,11 @@ static bool is_in_group(const struct attributes_caller *caller, gid_t group)
 /* Returns whether write permission is enough: for setting times to now, and for extended attributes. */
 static bool needs_only_write_access(const struct attributes_change *c)
 {
-    return !(c->set & ~(unsigned)(ATTRIBUTE_MTIME | ATTRIBUTE_ATIME | ATTRIBUTE_EXTENDED)) &&
-           (!(c->set & ATTRIBUTE_MTIME) || c->mtime.tv_nsec == UTIME_NOW) && (!(c->set & ATTRIBUTE_ATIME) || c->atime.tv_nsec == UTIME_NOW);
+    if (c->set & ATTRIBUTE_MTIME && c->mtime.tv_nsec != UTIME_NOW)
+        return false;
+    if (c->set & ATTRIBUTE_ATIME && c->atime.tv_nsec != UTIME_NOW)
+        return false;
+    return !(c->set & ~(unsigned)(ATTRIBUTE_MTIME | ATTRIBUTE_ATIME | ATTRIBUTE_EXTENDED));
 }
 
 bool attributes_may_change(const struct attributes_caller *caller, uid_t owner, const struct attributes_change *c)
@@ -258,5 +270,7 @@ bool attributes_may_change(const struct attributes_caller *caller, uid_t owner, 
         return true;
     if (caller->uid != owner)
         return needs_only_write_access(c); /* any user with access to the mount may write */
-    return !(c->set & ATTRIBUTE_UID && c->uid != owner) && !(c->set & ATTRIBUTE_GID && !is_in_group(caller, c->gid));
+    if (c->set & ATTRIBUTE_UID && c->uid != owner)
+        return false;
+    return !(c->set & ATTRIBUTE_GID) || is_in_group(caller, c->gid);
 }

@@ -76,7 +76,11 @@ void space_check_request(struct buf *out, struct slice key)
 
 static bool is_same(const struct url *a, const struct url *b)
 {
-    return a->is_unix == b->is_unix && (a->is_unix ? strcmp(a->path, b->path) == 0 : a->port == b->port && strcmp(a->host, b->host) == 0);
+    if (a->is_unix != b->is_unix)
+        return false;
+    if (a->is_unix)
+        return strcmp(a->path, b->path) == 0;
+    return a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
 /* Returns endpoint_count if the connected endpoint is no longer listed. */
@@ -148,15 +152,22 @@ static bool rejects_token(enum status st)
 /* A rejected token shows only that the member has a leader. The call that failed may have been the login. */
 static bool is_cleared(const struct failover *f)
 {
-    if (f->own.has_result && f->own.result == ST_NO_SPACE)
+    if (!f->own.has_result)
+        return false;
+    if (f->own.result == ST_NO_SPACE)
         return loop_now_ns(f->options.loop) - f->suspected_ns >= SPACE_SEARCH_NS_MAX;
-    return f->own.has_result && !grpc_is_unserved(f->own.result) && !(rejects_token(f->own.result) && f->has_failed_call);
+    if (grpc_is_unserved(f->own.result))
+        return false;
+    return !rejects_token(f->own.result) || !f->has_failed_call;
 }
 
 /* Goes on checking another member. Returns whether it has been current for LEAD_NS. */
 static bool poll_member(const struct failover *f, struct checked_member *m, int64_t now_ns)
 {
-    if (!m->has_result || !(current_check_passed(m->result) || rejects_token(m->result)) || (m->check && now_ns - m->sent_ns > LEAD_NS))
+    bool has_passed = m->has_result && (current_check_passed(m->result) || rejects_token(m->result));
+    bool is_check_overdue = m->check && now_ns - m->sent_ns > LEAD_NS;
+
+    if (!has_passed || is_check_overdue)
         m->current_ns = 0;
     else if (!m->current_ns)
         m->current_ns = now_ns;
@@ -224,6 +235,15 @@ static void end_suspicion(struct failover *f)
     f->suspected_ns = f->skipped = 0;
 }
 
+static bool has_reason_to_check(const struct failover *f, int64_t now_ns)
+{
+    if (f->own.checks_space || f->has_failed_call)
+        return true;
+    if (grpc_channel_oldest_call_ns(f->options.channel) <= now_ns - SLOW_CALL_NS)
+        return true;
+    return f->checks_regularly && now_ns - f->cleared_ns >= CURRENT_CHECK_INTERVAL_NS;
+}
+
 static void suspect_if_due(struct failover *f, int64_t now_ns)
 {
     const struct grpc_channel_counters *counters = grpc_channel_counters(f->options.channel);
@@ -231,8 +251,7 @@ static void suspect_if_due(struct failover *f, int64_t now_ns)
     f->has_failed_call = counters->unserved != f->seen.unserved;
     f->own.checks_space = counters->no_space != f->seen.no_space;
     f->seen = *counters;
-    if (f->own.checks_space || f->has_failed_call || grpc_channel_oldest_call_ns(f->options.channel) <= now_ns - SLOW_CALL_NS ||
-        (f->checks_regularly && now_ns - f->cleared_ns >= CURRENT_CHECK_INTERVAL_NS))
+    if (has_reason_to_check(f, now_ns))
         f->suspected_ns = now_ns;
 }
 
@@ -295,13 +314,21 @@ static void begin_return(struct failover *f, int64_t now_ns)
     f->return_due_ns = now_ns + RETURN_INTERVAL_NS;
 }
 
+static bool may_return(const struct failover *f)
+{
+    if (!grpc_channel_is_connected(f->options.channel) || own_endpoint(f) == 0)
+        return false;
+    /* During a transfer, keep-alives would have to wait for its end. */
+    if (awaits_transfer(f))
+        return false;
+    return !f->first.has_result || current_check_passed(f->first.result);
+}
+
 static void try_return(struct failover *f, int64_t now_ns)
 {
     struct grpc_channel *c = f->options.channel;
 
-    /* During a transfer, keep-alives would have to wait for its end. */
-    if (!grpc_channel_is_connected(c) || own_endpoint(f) == 0 || awaits_transfer(f) ||
-        (f->first.has_result && !current_check_passed(f->first.result))) {
+    if (!may_return(f)) {
         end_return(f);
         return;
     }
@@ -332,17 +359,27 @@ static void reload_endpoints(struct failover *f, int64_t now_ns)
 
 /* ---- the failover ---- */
 
+static bool is_suspicion_over(const struct failover *f)
+{
+    const struct grpc_channel *c = f->options.channel;
+
+    if (!count_others(f) || !grpc_channel_is_connected(c))
+        return true;
+    if (is_cleared(f))
+        return true;
+    /* A suspicion applies to one connection. */
+    return f->suspected_ns && grpc_channel_counters(c)->connections != f->seen.connections;
+}
+
 /* The results of checks are used only here, because a channel must not be freed from one of its callbacks. */
 static void on_tick(void *arg)
 {
     struct failover *f = arg;
-    const struct grpc_channel *c = f->options.channel;
     int64_t now_ns = loop_now_ns(f->options.loop);
 
     if (f->follows_machine && now_ns >= f->reload_ns)
         reload_endpoints(f, now_ns);
-    if (!count_others(f) || !grpc_channel_is_connected(c) || is_cleared(f) ||
-        (f->suspected_ns && grpc_channel_counters(c)->connections != f->seen.connections))
+    if (is_suspicion_over(f))
         end_suspicion(f);
     else if (!f->suspected_ns)
         suspect_if_due(f, now_ns);
@@ -405,6 +442,11 @@ static void restart_lookups(const struct failover *f)
     free(list);
 }
 
+static bool has_just_returned(const struct failover *f, uint64_t connection, int64_t now_ns)
+{
+    return f->returned_from && f->returned_from + 1 == connection && now_ns - f->returned_ns < RETURN_PAUSE_NS;
+}
+
 void failover_leave(struct failover *f, uint64_t connection, enum status st)
 {
     int64_t now_ns = loop_now_ns(f->options.loop);
@@ -413,7 +455,7 @@ void failover_leave(struct failover *f, uint64_t connection, enum status st)
         return;
     if (grpc_channel_is_resolving(f->options.channel))
         restart_lookups(f);
-    if (f->returned_from && f->returned_from + 1 == connection && now_ns - f->returned_ns < RETURN_PAUSE_NS && st != ST_NO_LEADER)
+    if (has_just_returned(f, connection, now_ns) && st != ST_NO_LEADER)
         f->return_due_ns = now_ns + RETURN_PAUSE_NS;
     grpc_channel_reconnect(f->options.channel);
 }

@@ -7,7 +7,8 @@ static void append_field(struct slice field, const char *separators, struct buf 
 {
     for (size_t i = 0; i < field.len && i < FIELD_BYTES_MAX; i++) {
         uint8_t b = field.data[i];
-        buf_append_byte(out, b <= ' ' || b > '~' || strchr(separators, b) ? '_' : b);
+        bool is_unsafe = b <= ' ' || b > '~' || strchr(separators, b);
+        buf_append_byte(out, is_unsafe ? '_' : b);
     }
 }
 

@@ -115,6 +115,11 @@ static void append_name(const Etcdserverpb__Member *m, struct buf *out)
 
 /* ---- step 2: the other members ---- */
 
+static bool is_from_other_member(const struct probe *p, const Etcdserverpb__StatusResponse *r)
+{
+    return p->id && r->header && r->header->member_id != p->id;
+}
+
 static void on_probe(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct probe *p = arg;
@@ -122,7 +127,7 @@ static void on_probe(void *arg, enum status st, struct slice message, struct sli
 
     (void)text;
     p->request = NULL;
-    if (r && p->id && r->header && r->header->member_id != p->id) {
+    if (r && is_from_other_member(p, r)) {
         p->finding = NOT_CHECKED;
         buf_append_text(&p->detail, " leads to another member");
     } else if (r || (st != ST_UNREACHABLE && st != ST_DEADLINE)) { /* a rejection also shows that the member runs */
@@ -308,6 +313,13 @@ static void start_second_step(struct quorum_check *q)
         probe_endpoints(q);
 }
 
+static bool awaits_first_step(const struct quorum_check *q)
+{
+    if (q->status_request || q->members_request)
+        return true;
+    return q->leader_request && !q->status;
+}
+
 /* Runs from the timer only, because a channel must not be freed from one of its callbacks. */
 static void advance(void *arg)
 {
@@ -317,7 +329,7 @@ static void advance(void *arg)
     if (q->is_probing) {
         for (unsigned i = 0; i < q->probe_count; i++)
             is_waiting |= poll_probe(&q->probes[i], is_late);
-    } else if (!is_late && (q->status_request || q->members_request || (q->leader_request && !q->status))) {
+    } else if (!is_late && awaits_first_step(q)) {
         is_waiting = true;
     } else {
         end_first_step(q);

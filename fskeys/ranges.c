@@ -135,8 +135,11 @@ static bool read_range(struct slice *text, struct range *ret_range)
 
     *text = slice_of(text->data + 1, text->len - 1);
     ret_range->kind = kind == 'x' ? RANGE_EXCLUSIVE : RANGE_SHARED;
-    return (kind == 'x' || kind == 's') && read_number(text, '-', &ret_range->from) && read_number(text, ' ', &ret_range->to) &&
-           ret_range->from <= ret_range->to;
+    if (kind != 'x' && kind != 's')
+        return false;
+    if (!read_number(text, '-', &ret_range->from) || !read_number(text, ' ', &ret_range->to))
+        return false;
+    return ret_range->from <= ret_range->to;
 }
 
 void ranges_read(struct ranges *r, struct slice text)

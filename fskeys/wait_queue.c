@@ -83,10 +83,14 @@ struct wait_queue_entry *wait_queue_blocker(const struct wait_queue *l, const st
 {
     size_t place = (size_t)(p - l->list);
 
-    for (size_t i = l->count; !p->is_held && i-- > 0;)
-        if ((i < place || l->list[i].is_held) && !slice_equal(l->list[i].owner, p->owner) &&
-            !ranges_are_compatible(&l->list[i].ranges, &p->ranges))
-            return &l->list[i];
+    if (p->is_held)
+        return NULL;
+    for (size_t i = l->count; i-- > 0;) {
+        struct wait_queue_entry *other = &l->list[i];
+        bool has_priority = i < place || other->is_held;
+        if (has_priority && !slice_equal(other->owner, p->owner) && !ranges_are_compatible(&other->ranges, &p->ranges))
+            return other;
+    }
     return NULL;
 }
 

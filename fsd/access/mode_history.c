@@ -72,10 +72,15 @@ void mode_history_clear(struct fs *fs)
 static struct modes modes_of(const struct fs_options *o, bool is_dir, const struct attributes *a)
 {
     mode_t usual = (is_dir ? ACCESSPERMS : DEFFILEMODE) & ~o->umask;
+    struct modes modes = {.bits = usual, .uid = o->uid, .gid = o->gid};
 
-    return (struct modes){.bits = a->set & ATTRIBUTE_MODE ? a->mode & ACCESSPERMS & ~o->never : usual,
-                          .uid = a->set & ATTRIBUTE_UID && !o->one_uid ? a->uid : o->uid,
-                          .gid = a->set & ATTRIBUTE_GID && !o->one_gid ? a->gid : o->gid};
+    if (a->set & ATTRIBUTE_MODE)
+        modes.bits = a->mode & ACCESSPERMS & ~o->never;
+    if (a->set & ATTRIBUTE_UID && !o->one_uid)
+        modes.uid = a->uid;
+    if (a->set & ATTRIBUTE_GID && !o->one_gid)
+        modes.gid = a->gid;
+    return modes;
 }
 
 /* kv is the file's key or the directory's first key. It and attributes_kv are NULL if they did not exist at rev. */
@@ -146,7 +151,9 @@ static bool is_head_too_old(const struct op *op)
     const struct mode_query *q = op->own;
     const struct mode_search *s = &q->search;
 
-    return q->plan[0] == MODE_SEARCH_HEAD && (op->rev < 1 || op->rev < s->head_rev_min || op->rev < s->rev);
+    if (q->plan[0] != MODE_SEARCH_HEAD)
+        return false;
+    return op->rev < 1 || op->rev < s->head_rev_min || op->rev < s->rev;
 }
 
 static void on_samples(struct op *op, enum status st, struct slice response)

@@ -16,7 +16,11 @@ enum gap { GAP_UNKNOWN, GAP_SAME, GAP_REPLACED, GAP_DELETED };
 /* Returns whether the sample is also the state at rev. */
 static bool covers(const struct mode_sample *sample, int64_t rev)
 {
-    return rev == sample->rev || (sample->exists && rev < sample->rev && sample->mod_rev <= rev && sample->attributes_rev <= rev);
+    if (rev == sample->rev)
+        return true;
+    if (!sample->exists || rev > sample->rev)
+        return false;
+    return sample->mod_rev <= rev && sample->attributes_rev <= rev;
 }
 
 /* Returns NULL if the state at s->rev has not been read. */
@@ -37,7 +41,8 @@ static enum gap classify(const struct mode_search *s, const struct mode_sample *
     bool is_adjacent = b->rev == a->rev + 1;
 
     if (a->is_implicit) {
-        if (b->exists && (is_adjacent || (b->is_implicit && b->create_rev <= a->rev)))
+        bool has_lasted = b->is_implicit && b->create_rev <= a->rev;
+        if (b->exists && (is_adjacent || has_lasted))
             return GAP_SAME;
         return is_adjacent ? GAP_DELETED : GAP_UNKNOWN;
     }
@@ -70,7 +75,9 @@ static void insert_ahead(struct mode_search *s, const struct mode_sample *sample
 
 static bool trace_includes(const struct mode_trace *t, int64_t rev)
 {
-    return t->from_rev && t->from_rev <= rev && rev <= t->last.rev && (!t->replaced_rev || rev < t->replaced_rev);
+    if (t->replaced_rev && rev >= t->replaced_rev)
+        return false;
+    return t->from_rev && t->from_rev <= rev && rev <= t->last.rev;
 }
 
 /* Extends the trace over the leading gaps that are decided. */
@@ -153,7 +160,9 @@ static bool needs_head(const struct mode_search *s)
 {
     int64_t head_rev = s->facts.head.rev;
 
-    return !head_rev || head_rev < s->head_rev_min || (s->question != MODES_LATEST && head_rev < s->rev);
+    if (!head_rev || head_rev < s->head_rev_min)
+        return true;
+    return s->question != MODES_LATEST && head_rev < s->rev;
 }
 
 size_t mode_search_plan(struct mode_search *s, int64_t ret_revs[MODE_SEARCH_PLAN_MAX])

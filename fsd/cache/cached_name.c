@@ -14,10 +14,17 @@ static struct ino *if_known(struct ino *i)
     return i && i->known && i->attributes_known ? i : NULL;
 }
 
+static bool is_known_plain_file(const struct ino *i)
+{
+    if (i->view != VIEW_PLAIN || i->kind != INO_FILE)
+        return false;
+    return i->linked && i->known;
+}
+
 static bool has_known_file(const struct fs *fs, struct slice prefix)
 {
     for (const struct ino *i = fs->table.ids; i; i = i->by_id.next)
-        if (i->view == VIEW_PLAIN && i->kind == INO_FILE && i->linked && i->known && slice_has_prefix(ino_key(i), prefix))
+        if (is_known_plain_file(i) && slice_has_prefix(ino_key(i), prefix))
             return true;
     return false;
 }
@@ -26,7 +33,8 @@ static bool has_known_file(const struct fs *fs, struct slice prefix)
 static struct ino *find_file(struct fs *fs, struct slice key)
 {
     struct ino *i = find(fs, INO_FILE, key);
-    const struct ino *old = i && !i->mod_rev && i->attributes_known ? TAILQ_LAST(&i->retirees, ino_list) : NULL;
+    bool is_empty = i && !i->mod_rev && i->attributes_known;
+    const struct ino *old = is_empty ? TAILQ_LAST(&i->retirees, ino_list) : NULL;
 
     if (old && old->known && old->follows) {
         ino_copy_revision(&fs->table, i, old);

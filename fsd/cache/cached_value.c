@@ -3,19 +3,29 @@
 
 #define OMITTED_BYTES_MIN 16384u /* a smaller value is not worth a second request if the file has changed */
 
+static const struct ino *find_with_value(struct fs *fs, const struct view *view, struct slice key)
+{
+    const struct ino *i = ino_find(&fs->table, view, INO_FILE, key);
+
+    return i && i->value ? i : NULL;
+}
+
 const struct ino *cached_value_find(struct fs *fs, struct slice key)
 {
-    const struct ino *plain = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key);
-    const struct ino *linearizable = ino_find(&fs->table, VIEW_LINEARIZABLE, INO_FILE, key);
+    const struct ino *plain = find_with_value(fs, VIEW_PLAIN, key);
+    const struct ino *linearizable = find_with_value(fs, VIEW_LINEARIZABLE, key);
 
-    if (plain && plain->value && (!linearizable || !linearizable->value || plain->mod_rev >= linearizable->mod_rev))
+    if (!plain)
+        return linearizable;
+    if (!linearizable)
         return plain;
-    return linearizable && linearizable->value ? linearizable : NULL;
+    return plain->mod_rev >= linearizable->mod_rev ? plain : linearizable;
 }
 
 bool cached_value_can_omit(struct op *op, const struct view *view, struct slice key)
 {
-    const struct ino *i = !view->rev && op->fs->store->reports_sizes && !op->needs_value ? cached_value_find(op->fs, key) : NULL;
+    bool may_use_cache = !view->rev && op->fs->store->reports_sizes && !op->needs_value;
+    const struct ino *i = may_use_cache ? cached_value_find(op->fs, key) : NULL;
 
     op->omits_value = i && i->value->len >= OMITTED_BYTES_MIN;
     return op->omits_value;
@@ -24,12 +34,16 @@ bool cached_value_can_omit(struct op *op, const struct view *view, struct slice 
 bool cached_value_complete(struct op *op, Etcdserverpb__TxnResponse *r)
 {
     const Etcdserverpb__RangeResponse *range = txn_answer(r, 0);
-    Mvccpb__KeyValue *kv = op->omits_value && range && range->n_kvs ? range->kvs[0] : NULL;
-    const struct ino *i = kv ? cached_value_find(op->fs, slice_of(kv->key.data, kv->key.len)) : NULL;
+    Mvccpb__KeyValue *kv;
+    const struct ino *i;
     struct slice value;
 
-    if (!kv)
+    if (!op->omits_value)
         return true;
+    if (!range || !range->n_kvs)
+        return true;
+    kv = range->kvs[0];
+    i = cached_value_find(op->fs, slice_of(kv->key.data, kv->key.len));
     if (!i || i->mod_rev != kv->mod_revision || i->value->len != kv->value_size) {
         op->needs_value = true;
         return false;

@@ -43,11 +43,16 @@ static void reset_file(struct fs *fs, struct ino *i)
     ino_set_value(&fs->table, i, NULL);
 }
 
+static bool is_in_use(const struct ino *i)
+{
+    return ino_is_open(i) || i->file;
+}
+
 static void forget_file(struct fs *fs, struct ino *i)
 {
     ino_hold(i);
     state_name_changed(fs, ino_key(i));
-    if (fs->options.inotify && i->view == VIEW_PLAIN && !ino_is_open(i) && !i->file)
+    if (fs->options.inotify && i->view == VIEW_PLAIN && !is_in_use(i))
         reset_file(fs, i);
     else
         state_detach(fs, i);

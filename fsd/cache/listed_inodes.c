@@ -37,11 +37,18 @@ static const Mvccpb__KeyValue *attributes_of(const struct listing *l, const stru
 
 bool listed_is_enough(const struct listing *l, const struct child *c, const struct ino *i)
 {
+    bool is_named = i && i->linked;
+    bool knows_size = l->has_sizes || (is_named && i->mod_rev >= c->mod_rev);
+
     if (l->is_partial)
         return false;
-    if (i && i->linked && (i->attributes_known || i->attributes_rev >= l->rev))
-        return c->dir || l->has_sizes || i->mod_rev >= c->mod_rev;
-    return !c->value && (c->dir ? c->create_rev > 0 : l->has_sizes || (i && i->mod_rev >= c->mod_rev && i->linked));
+    if (is_named && (i->attributes_known || i->attributes_rev >= l->rev))
+        return c->dir || knows_size;
+    if (c->value)
+        return false;
+    if (c->dir)
+        return c->create_rev > 0;
+    return knows_size;
 }
 
 void listed_take_directory(struct fs *fs, struct ino *dir, const struct listing *l, struct slice component, const Mvccpb__KeyValue *first)
@@ -79,7 +86,19 @@ uint64_t listed_file_id(struct fs *fs, const struct listing *l, const struct chi
 /* Returns whether the existing inode or the listing is at least as new as every change seen for the key. */
 static bool is_current(const struct fs *fs, const struct view *view, const struct ino *i, struct slice key, const struct listing *l)
 {
-    return view->rev || (i && i->known && i->attributes_known) || heard_allows(&fs->store->heard, key, l->rev);
+    if (view->rev) /* a past revision never changes */
+        return true;
+    if (i && i->known && i->attributes_known)
+        return true;
+    return heard_allows(&fs->store->heard, key, l->rev);
+}
+
+/* A file that is renamed over another keeps the target's create revision, so only the file ID distinguishes them. */
+static bool has_other_file_id(struct fs *fs, const struct listing *l, const struct child *c, const struct ino *i)
+{
+    if (i->create_rev != c->create_rev || i->attributes_rev >= l->rev)
+        return false;
+    return ino_is_other_file(i, (struct file_identity){c->create_rev, listed_file_id(fs, l, c)});
 }
 
 /* Returns whether the name belongs to another file or directory than the inode's. A lookup then replaces the inode. */
@@ -93,8 +112,7 @@ static bool is_other_file(struct fs *fs, const struct ino *dir, const struct lis
     if (c->dir)
         return c->create_rev &&
                attr_is_other_directory(fs, i, &first, listing_stamp(l, child_component(l, c), &stamp) ? &stamp : NULL, l->rev);
-    if (!c->value && i->create_rev == c->create_rev && i->attributes_rev < l->rev &&
-        ino_is_other_file(i, (struct file_identity){c->create_rev, listed_file_id(fs, l, c)}))
+    if (!c->value && has_other_file_id(fs, l, c, i))
         return true;
     return i->lookups && attr_is_link(i) != S_ISLNK(listed_type(fs, dir, l, c));
 }
@@ -148,11 +166,13 @@ struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct list
             i->marked = i->marked || c->has_marker;
         }
     }
-    if (c->dir)
+    if (c->dir) {
         listed_take_directory(fs, i, l, child_component(l, c), &kv);
-    else if (takes_attributes(fs, l, c, i))
+        return i;
+    }
+    if (takes_attributes(fs, l, c, i))
         attr_take(fs, i, attributes_of(l, c, &stored), l->rev);
-    if (!c->dir && i->linked && view_is_writable(i->view) && i->attributes_rev)
+    if (i->linked && view_is_writable(i->view) && i->attributes_rev)
         open_file_observe(fs, key, ino_identity(i), i->attributes_rev);
     return i;
 }

@@ -18,8 +18,10 @@ struct file *open_file_of(const struct fs *fs, const struct ino *i)
 {
     struct file *f;
 
-    if (i->file || i->removed || i->kind != INO_FILE || !view_is_writable(i->view))
+    if (i->file)
         return i->file;
+    if (i->removed || i->kind != INO_FILE || !view_is_writable(i->view))
+        return NULL;
     f = file_find(&fs->table.files, ino_key(i));
     return f && stands_for(i, f) ? f : NULL;
 }
@@ -66,8 +68,12 @@ void open_file_observe(struct fs *fs, struct slice key, struct file_identity ide
 {
     struct file *f = file_find(&fs->table.files, key);
 
+    if (!f || rev < f->known_rev)
+        return;
     /* The key of a pending file may come from its own commit in flight. */
-    if (f && rev >= f->known_rev && !file_identity_equal(f->identity, identity) && !(file_is_pending(f) && f->coming))
+    if (file_is_pending(f) && f->coming)
+        return;
+    if (!file_identity_equal(f->identity, identity))
         open_file_lose(fs, f);
 }
 

@@ -21,7 +21,9 @@ static bool is_wanted(struct fs *fs, const struct listing *l, const struct child
 {
     const struct ino *i;
 
-    if (c->dir || c->value || c->pending || (l->has_sizes && c->size > READAHEAD_FILE_BYTES))
+    if (c->dir || c->value || c->pending)
+        return false;
+    if (l->has_sizes && c->size > READAHEAD_FILE_BYTES)
         return false;
     i = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key);
     return !i || !i->value;

@@ -20,7 +20,9 @@ static bool lacks_content(const struct fs *fs, const struct ino *i)
 
 bool torn_is(const struct fs *fs, const struct ino *i)
 {
-    return i->kind == INO_FILE && i->linked && (lacks_attributes(fs, i) || lacks_content(fs, i));
+    if (i->kind != INO_FILE || !i->linked)
+        return false;
+    return lacks_attributes(fs, i) || lacks_content(fs, i);
 }
 
 void torn_await_attributes(struct ino *i, int64_t rev)

@@ -33,6 +33,11 @@ static int64_t draw_pause_ns(const struct op *op, int64_t now_ns)
     return limit_ns > 0 ? (int64_t)(rng_seed_from_system() % (uint64_t)limit_ns) : 0;
 }
 
+static bool is_about_to_write(const struct fh *fh, int64_t now_ns)
+{
+    return fh->blind && !(fh->wrote & FH_FLYING) && now_ns - fh->opened_ns < FRESH_NS;
+}
+
 /*
  * Returns whether another handle of a key that op has locked was just opened, and has yet to write. It would not stay fresh (fh.h) during a
  * pause, and so could fail with ESTALE. A later open is safe, because it waits for the lock.
@@ -46,7 +51,7 @@ static bool delays_fresh_handle(const struct op *op, int64_t now_ns)
         if (op_with_turn(op->fs, file_key(f)) != op)
             continue;
         TAILQ_FOREACH (fh, &f->handles, link)
-            if (fh != op->fh && fh->blind && !(fh->wrote & FH_FLYING) && now_ns - fh->opened_ns < FRESH_NS)
+            if (fh != op->fh && is_about_to_write(fh, now_ns))
                 return true;
     }
     return false;

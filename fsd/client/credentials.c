@@ -35,14 +35,21 @@ static bool has_token_form(struct slice secret, size_t simple_letters)
 
     for (size_t i = 0; i < secret.len; i++) {
         uint8_t c = secret.data[i];
-        bool is_letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'), is_digit = c >= '0' && c <= '9';
+        bool is_lower = c >= 'a' && c <= 'z', is_upper = c >= 'A' && c <= 'Z';
+        bool is_letter = is_lower || is_upper, is_digit = c >= '0' && c <= '9';
+        bool is_punctuation = c == '.' || c == '-' || c == '_';
         points += c == '.';
         letters += is_letter && !points;
         digits += is_digit && points;
-        others += !is_letter && !is_digit && c != '.' && c != '-' && c != '_';
+        others += !is_letter && !is_digit && !is_punctuation;
     }
-    return !others && ((points == 2 && slice_has_prefix(secret, json)) ||
-                       (points == 1 && letters == simple_letters && digits && letters + 1 + digits == secret.len));
+    if (others)
+        return false;
+    if (points == 2)
+        return slice_has_prefix(secret, json);
+    if (points != 1)
+        return false;
+    return letters == simple_letters && digits && letters + 1 + digits == secret.len;
 }
 
 bool credentials_is_token(struct slice secret)
@@ -138,7 +145,9 @@ enum status credentials_parse(struct credentials *c, const char *path, struct er
  */
 static bool is_shared_with_own_group(const struct stat *s)
 {
-    return (s->st_gid == getegid() || group_member(s->st_gid)) && (!(s->st_mode & S_IWUSR) || s->st_uid != geteuid());
+    if (s->st_gid != getegid() && !group_member(s->st_gid))
+        return false;
+    return !(s->st_mode & S_IWUSR) || s->st_uid != geteuid();
 }
 
 static enum status check_access(const struct stat *s, const char *path, struct error *ret_error)

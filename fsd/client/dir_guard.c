@@ -4,9 +4,32 @@
 #include "common/cleanup.h"
 #include "fsd/client/store.h"
 
+/*
+ * A directory's marker is the key that has its name and a slash. Its stamp is the key that records when a name was last added or removed.
+ * Either may be missing. A write compares the create revision of the stamp, or that of the marker until the directory has a stamp.
+ */
+static bool is_identified_by_marker(const struct dir_keys *keys)
+{
+    return keys->marker_rev && !keys->stamp_rev;
+}
+
+static bool has_compared_key_changed(const struct dir_keys *compared, const struct dir_keys *now)
+{
+    if (is_identified_by_marker(compared))
+        return now->marker_rev != compared->marker_rev;
+    return now->stamp_rev != compared->stamp_rev;
+}
+
+static bool is_read(const struct op *op)
+{
+    return op->call.repeatable;
+}
+
 static bool needs_guard(const struct op *op, const struct ino *dir)
 {
-    return dir && dir->identity.seen.rev && view_is_writable(dir->view) && !fs_is_top(op->fs, dir);
+    if (!dir || !dir->identity.seen.rev) /* no keys are known to compare with */
+        return false;
+    return view_is_writable(dir->view) && !fs_is_top(op->fs, dir);
 }
 
 /* The value of a stamp can be a long note, so it is read only until the stamp is known. */
@@ -16,29 +39,34 @@ static void add_ranges(const struct ino *dir, struct slice stamp, enum txn_branc
     txn_range(txn, branch, &(struct range_args){.key = stamp, .serializable = true, .keys_only = dir->identity.seen.stamp_rev != 0});
 }
 
-void dir_guard_add(struct op *op, struct buf *txn)
+/* A write reads the keys in both branches, so that a failed compare shows what has become of the directory. */
+static void guard_directory(struct op *op, struct ino *dir, struct buf *txn)
 {
-    struct ino *const dirs[] = {op->parent, op->directory == op->parent ? NULL : op->directory};
     struct op_guard *g = &op->call.guard;
     CLEANUP(buf_fini) struct buf stamp = {0};
+    const struct dir_keys *seen;
 
-    for (size_t n = 0; n < sizeof dirs / sizeof(struct ino *); n++) {
-        const struct dir_keys *seen;
-        if (!needs_guard(op, dirs[n]))
-            continue;
-        seen = &dirs[n]->identity.seen;
-        g->compared[g->count] = *seen;
-        g->dirs[g->count++] = dirs[n];
-        attributes_stamp_key(ino_key(dirs[n]), &stamp);
-        add_ranges(dirs[n], buf_slice(&stamp), TXN_THEN, txn);
-        if (op->call.repeatable)
-            continue;
-        add_ranges(dirs[n], buf_slice(&stamp), TXN_ELSE, txn);
-        if (seen->marker_rev && !seen->stamp_rev)
-            txn_if_create(txn, ino_key(dirs[n]), slice_of(NULL, 0), seen->marker_rev);
-        else
-            txn_if_create(txn, buf_slice(&stamp), slice_of(NULL, 0), seen->stamp_rev);
-    }
+    if (!needs_guard(op, dir))
+        return;
+    seen = &dir->identity.seen;
+    g->compared[g->count] = *seen;
+    g->dirs[g->count++] = dir;
+    attributes_stamp_key(ino_key(dir), &stamp);
+    add_ranges(dir, buf_slice(&stamp), TXN_THEN, txn);
+    if (is_read(op))
+        return;
+    add_ranges(dir, buf_slice(&stamp), TXN_ELSE, txn);
+    if (is_identified_by_marker(seen))
+        txn_if_create(txn, ino_key(dir), slice_of(NULL, 0), seen->marker_rev);
+    else
+        txn_if_create(txn, buf_slice(&stamp), slice_of(NULL, 0), seen->stamp_rev);
+}
+
+void dir_guard_add(struct op *op, struct buf *txn)
+{
+    guard_directory(op, op->parent, txn);
+    if (op->directory != op->parent)
+        guard_directory(op, op->directory, txn);
 }
 
 /* Reads the results for the guard's nth directory. `end` is the number of results up to the guard's last one. */
@@ -77,15 +105,16 @@ static void distrust_path(struct fs *fs, const struct ino *dir, int64_t rev)
 enum status dir_guard_check(struct op *op, Etcdserverpb__TxnResponse *r)
 {
     const struct op_guard *g = &op->call.guard;
-    bool has_written = r->succeeded && !op->call.repeatable;
+    bool has_written = r->succeeded && !is_read(op); /* then the compares have held */
 
     if (r->n_responses < (size_t)DIR_GUARD_RANGES * g->count)
         return ST_BAD_MESSAGE;
     for (unsigned n = 0; n < g->count; n++) {
         struct dir_keys now = keys_in(g, n, r, r->n_responses);
         if (!has_written && dir_identity_differs(&g->dirs[n]->identity, &now)) {
+            bool is_replaced = now.stamp_rev || has_key_below(r, ino_key(g->dirs[n]));
             distrust_path(op->fs, g->dirs[n], now.rev);
-            return now.stamp_rev || has_key_below(r, ino_key(g->dirs[n])) ? ST_STALE : ST_NOT_FOUND;
+            return is_replaced ? ST_STALE : ST_NOT_FOUND;
         }
         dir_identity_update(&g->dirs[n]->identity, &now);
     }
@@ -99,15 +128,16 @@ bool dir_guard_was_outdated(struct op *op, struct slice response)
     const Etcdserverpb__TxnResponse *r = op_decode(op, ST_OK, response, &etcdserverpb__txn_response__descriptor);
     bool is_outdated = false;
 
-    if (!r || r->succeeded || r->n_responses < (size_t)DIR_GUARD_RANGES * g->count + op->call.fences)
+    if (!r || r->succeeded)
+        return false;
+    /* The results of the caller's fences (fence.h) follow those of the guard. */
+    if (r->n_responses < (size_t)DIR_GUARD_RANGES * g->count + op->call.fences)
         return false;
     for (unsigned n = 0; n < g->count; n++) {
         struct dir_keys now = keys_in(g, n, r, r->n_responses - op->call.fences);
-        const struct dir_keys *compared = &g->compared[n];
         if (dir_identity_differs(&g->dirs[n]->identity, &now))
             return false;
-        is_outdated |=
-            compared->marker_rev && !compared->stamp_rev ? now.marker_rev != compared->marker_rev : now.stamp_rev != compared->stamp_rev;
+        is_outdated |= has_compared_key_changed(&g->compared[n], &now);
         dir_identity_update(&g->dirs[n]->identity, &now);
     }
     return is_outdated;

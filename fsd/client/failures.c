@@ -186,8 +186,9 @@ void failures_check_quorum(struct fs *fs)
 {
     struct failures *f = fs->failures;
 
-    if (!f->check && grpc_channel_is_connected(fs->channel) &&
-        (!f->checked_ns || loop_now_ns(fs->loop) - f->checked_ns >= CHECK_INTERVAL_NS))
+    if (f->check || !grpc_channel_is_connected(fs->channel))
+        return;
+    if (!f->checked_ns || loop_now_ns(fs->loop) - f->checked_ns >= CHECK_INTERVAL_NS)
         f->check = quorum_check_start(fs->loop, fs->channel, on_checked, fs);
 }
 
@@ -266,7 +267,9 @@ void failures_record(struct fs *fs, const struct failed_call *call)
     enum status st = call->reason.status;
     struct record *r;
 
-    if (!call->error || is_routine(call) || (call->ino && call->ino->view == VIEW_STATUS && call->error != EROFS))
+    if (!call->error || is_routine(call))
+        return;
+    if (call->ino && call->ino->view == VIEW_STATUS && call->error != EROFS)
         return;
     r = find_record(f, call->uid);
     if (!r)

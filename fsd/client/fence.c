@@ -63,7 +63,9 @@ static bool applies(const struct fence *f, uint64_t epoch)
 /* Prefers a lost fence: a process that has lost one of its locks must not write, even if it holds another. */
 static const struct fence *prefer_lost(const struct fence *a, const struct fence *b)
 {
-    return !a || (b && b->is_lost) ? b : a;
+    if (b && b->is_lost)
+        return b;
+    return a ? a : b;
 }
 
 static const struct fence *of_process(const struct fs *fs, int32_t process, uint64_t epoch)
@@ -157,11 +159,16 @@ static const struct fence *find(struct fs *fs, int32_t pid, uint64_t epoch)
     const struct fence *found = NULL;
     bool look_further = is_any_lost(fs);
 
-    while ((!found || look_further) && count < ANCESTORS_MAX && parent > 0 && process_find(parent, &ancestors[count], &parent))
+    while (count < ANCESTORS_MAX && parent > 0 && process_find(parent, &ancestors[count], &parent)) {
         found = prefer_lost(found, of_process(fs, ancestors[count++], epoch));
+        if (found && !look_further)
+            return found;
+    }
     if (!count)
         return of_process(fs, pid, epoch); /* the process has exited, but its lock may have been inherited */
-    return found && (found->is_lost || !look_further) ? found : prefer_lost(found, of_inheritor(fs, ancestors, count, epoch));
+    if (found && found->is_lost)
+        return found;
+    return prefer_lost(found, of_inheritor(fs, ancestors, count, epoch));
 }
 
 static const struct fence *of_descendant(struct fs *fs, int32_t pid, uint64_t epoch)
@@ -183,6 +190,11 @@ static const struct fence *of_handle(struct fs *fs, const struct fh *fh, uint64_
     return prefer_lost(fh->pid ? of_descendant(fs, fh->pid, epoch) : NULL, of_process(fs, fh->holder, epoch));
 }
 
+static bool may_commit_for(const struct op *op, const struct fh *fh)
+{
+    return fh->wrote || (fh == op->fh && !op->has_caller);
+}
+
 /* Returns the epoch of the oldest change that op may commit. */
 static uint64_t epoch_of_op(const struct op *op)
 {
@@ -191,7 +203,7 @@ static uint64_t epoch_of_op(const struct op *op)
 
     if (op->file)
         TAILQ_FOREACH (fh, &op->file->handles, link)
-            if ((fh->wrote || (fh == op->fh && !op->has_caller)) && fh->fence_epoch < epoch)
+            if (may_commit_for(op, fh) && fh->fence_epoch < epoch)
                 epoch = fh->fence_epoch;
     return epoch;
 }
@@ -260,6 +272,11 @@ static bool descends_from(struct fs *fs, int32_t process, int32_t ancestor)
     return false;
 }
 
+static bool has_exited(int32_t process)
+{
+    return kill(process, 0) < 0 && errno == ESRCH;
+}
+
 /* Returns whether the process has taken the lock, descends from the process that has, or has inherited it from one that has exited. */
 static bool is_under(struct fs *fs, int32_t process, const struct fence *f)
 {
@@ -269,8 +286,9 @@ static bool is_under(struct fs *fs, int32_t process, const struct fence *f)
         return false;
     if (f->process == process || descends_from(fs, process, f->process))
         return true;
-    return kill(f->process, 0) < 0 && errno == ESRCH && has_open(f, numbers, process_list_files(process, numbers)) &&
-           !has_other_handle(f, &process, 1);
+    if (!has_exited(f->process))
+        return false;
+    return has_open(f, numbers, process_list_files(process, numbers)) && !has_other_handle(f, &process, 1);
 }
 
 static void add_condition(const struct fence *f, struct buf *txn)
@@ -289,11 +307,14 @@ unsigned fence_add(struct op *op, const struct fence *f, struct buf *txn)
     unsigned count = 1;
 
     add_condition(f, txn);
-    TAILQ_FOREACH (other, &fs->fences->list, link)
-        if (other != f && count < HOLDER_FENCES_MAX && applies(other, epoch) && is_under(fs, f->process, other)) {
+    TAILQ_FOREACH (other, &fs->fences->list, link) {
+        if (count >= HOLDER_FENCES_MAX)
+            break;
+        if (other != f && applies(other, epoch) && is_under(fs, f->process, other)) {
             add_condition(other, txn);
             count++;
         }
+    }
     return count;
 }
 

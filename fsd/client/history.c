@@ -105,17 +105,21 @@ static void accept_history(struct fs *fs)
 /* etcd responds to a transaction without reads from the member's own state, which may lag. */
 static bool shows_restore(struct fs *fs, const Etcdserverpb__TxnResponse *r)
 {
-    return !restore_check_same_cluster(&fs->store->past, r->header) || (r->n_responses && r->header->revision < fs->history->seen_rev) ||
-           !restore_check_matches(&fs->store->past, r);
+    if (!restore_check_same_cluster(&fs->store->past, r->header))
+        return true;
+    if (r->n_responses && r->header->revision < fs->history->seen_rev)
+        return true;
+    return !restore_check_matches(&fs->store->past, r);
 }
 
 static void on_failure(struct fs *fs, enum status st)
 {
     struct history *h = fs->history;
+    bool is_key_unreadable = st == ST_PERMISSION_DENIED || st == ST_CORRUPT || st == ST_DAMAGED_HERE;
 
     if (st == ST_COMPACTED && restore_check_note_compaction(&fs->store->past)) {
         schedule(fs, 0);
-    } else if ((st == ST_PERMISSION_DENIED || st == ST_CORRUPT || st == ST_DAMAGED_HERE) && !h->reads_no_key) {
+    } else if (is_key_unreadable && !h->reads_no_key) {
         restore_check_forget(&fs->store->past);
         h->reads_no_key = true;
         schedule(fs, 0);
@@ -133,12 +137,13 @@ static void on_response(void *arg, enum status st, struct slice message, struct 
     struct fs *fs = arg;
     const Etcdserverpb__TxnResponse *r =
         st == ST_OK ? etcdserverpb__txn_response__unpack(&fs->arena.allocator, message.len, message.data) : NULL;
+    bool is_valid = r && r->header;
 
     (void)text;
     fs->history->call = NULL;
-    if (st == ST_FUTURE_REV || (r && r->header && shows_restore(fs, r)))
+    if (st == ST_FUTURE_REV || (is_valid && shows_restore(fs, r)))
         history_discard(fs);
-    else if (r && r->header)
+    else if (is_valid)
         accept_history(fs);
     else
         on_failure(fs, st == ST_OK ? ST_BAD_MESSAGE : st);

@@ -58,6 +58,11 @@ static bool ends_after(struct slice end, struct slice key)
     return !end.len || slice_compare(end, key) > 0;
 }
 
+static bool includes(const struct key_permission *n, struct slice key)
+{
+    return slice_compare(from_of(n), key) <= 0 && ends_after(to_of(n), key);
+}
+
 /* Finds the end of the contiguous permitted range that starts at `at`. Returns false if `at` itself is not permitted. */
 static bool extend(const struct key_permissions *r, unsigned right, struct slice at, struct slice *ret_to)
 {
@@ -68,7 +73,9 @@ static bool extend(const struct key_permissions *r, unsigned right, struct slice
         for (size_t i = 0; i < r->count; i++) {
             const struct key_permission *n = &r->list[i];
             struct slice reached = has_any ? *ret_to : at, to = to_of(n);
-            if (!(n->rights & right) || (has_any && !reached.len) || slice_compare(from_of(n), reached) > 0 || !ends_after(to, reached))
+            if (has_any && !reached.len) /* the range has no end */
+                return true;
+            if (!(n->rights & right) || !includes(n, reached))
                 continue;
             *ret_to = to;
             has_any = grows = true;
@@ -81,7 +88,11 @@ bool key_permissions_cover(const struct key_permissions *r, unsigned right, stru
 {
     struct slice reached;
 
-    return extend(r, right, from, &reached) && (!reached.len || (to.len && slice_compare(to, reached) <= 0));
+    if (!extend(r, right, from, &reached))
+        return false;
+    if (!reached.len) /* the permitted range has no end */
+        return true;
+    return to.len && slice_compare(to, reached) <= 0;
 }
 
 bool key_permissions_next(const struct key_permissions *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from,
@@ -96,7 +107,9 @@ bool key_permissions_next(const struct key_permissions *r, unsigned right, struc
         for (size_t i = 0; i < r->count; i++) {
             const struct key_permission *n = &r->list[i];
             bool is_inside = slice_compare(from_of(n), from) >= 0 && ends_after(to, from_of(n)) && ends_after(to_of(n), from_of(n));
-            if (n->rights & right && is_inside && (!first || slice_compare(from_of(n), from_of(first)) < 0))
+            if (!(n->rights & right) || !is_inside)
+                continue;
+            if (!first || slice_compare(from_of(n), from_of(first)) < 0)
                 first = n;
         }
         if (!first)

@@ -122,6 +122,11 @@ static void start_fetch(struct large_values *v, const Mvccpb__KeyValue *kv)
     grpc_stream_send(f->stream, buf_slice(&request));
 }
 
+static bool is_content_in_use(const struct ino *i)
+{
+    return i->value || i->file || ino_is_open(i) || !TAILQ_EMPTY(&i->retirees);
+}
+
 /* A file that replaces another gets a new inode, which has nothing cached. */
 static bool is_needed(struct fs *fs, const Mvccpb__Event *e)
 {
@@ -129,11 +134,13 @@ static bool is_needed(struct fs *fs, const Mvccpb__Event *e)
         return false;
     for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
         const struct ino *i = ino_find(&fs->table, view, INO_FILE, key_of(e->kv));
-        if (!i || i->mod_rev >= e->kv->mod_revision || (i->create_rev && i->create_rev != e->kv->create_revision))
+        if (!i || i->mod_rev >= e->kv->mod_revision)
+            continue;
+        if (i->create_rev && i->create_rev != e->kv->create_revision)
             continue;
         if (e->file_id > FILE_ID_UNCHANGED && e->file_id != i->file_id)
             continue;
-        if (i->value || i->file || ino_is_open(i) || !TAILQ_EMPTY(&i->retirees))
+        if (is_content_in_use(i))
             return true;
     }
     return false;
@@ -142,6 +149,11 @@ static bool is_needed(struct fs *fs, const Mvccpb__Event *e)
 static bool is_same_revision(const Mvccpb__KeyValue *a, const Mvccpb__KeyValue *b)
 {
     return a->mod_revision == b->mod_revision && a->version == b->version && slice_equal(key_of(a), key_of(b));
+}
+
+static bool has_read_revision(const struct value_fetch *f, const Mvccpb__KeyValue *kv)
+{
+    return f->range && f->range->n_kvs && is_same_revision(f->range->kvs[0], kv);
 }
 
 /* Returns false if the event needs a new fetch. A running fetch of the key may bring it too. */
@@ -154,7 +166,7 @@ static bool complete_event(const struct large_values *v, Mvccpb__Event *e)
         if (!slice_equal(buf_slice(&f->key), key_of(e->kv)))
             continue;
         is_covered |= f->first_rev <= e->kv->mod_revision && (f->stream || f->last_rev >= e->kv->mod_revision);
-        if (f->range && f->range->n_kvs && is_same_revision(f->range->kvs[0], e->kv) && kv_lacks_value(e->kv))
+        if (has_read_revision(f, e->kv) && kv_lacks_value(e->kv))
             e->kv->value = f->range->kvs[0]->value;
         for (size_t i = 0; f->response && i < f->response->n_events; i++) {
             Mvccpb__KeyValue *kv = f->response->events[i]->kv;
@@ -188,7 +200,11 @@ bool large_values_complete(struct large_values *v, Etcdserverpb__WatchResponse *
 
     for (size_t i = 0; i < r->n_events && v->running < LARGE_VALUE_FETCHES_MAX; i++) {
         Mvccpb__Event *e = r->events[i];
-        if (!is_needed(v->fs, e) || value_batches_fill(&v->batches, e->kv) || complete_event(v, e) || is_full(v))
+        if (!is_needed(v->fs, e))
+            continue;
+        if (value_batches_fill(&v->batches, e->kv) || complete_event(v, e))
+            continue;
+        if (is_full(v))
             continue;
         if (uses_batches && !may_be_large_delta(r, i))
             value_batches_add(&v->batches, e->kv);
@@ -198,17 +214,22 @@ bool large_values_complete(struct large_values *v, Etcdserverpb__WatchResponse *
     return !large_values_is_fetching(v);
 }
 
+static bool has_only_prefetchable_values(const Etcdserverpb__WatchResponse *r)
+{
+    for (size_t n = 0; n < r->n_events; n++)
+        if (!r->events[n]->kv || r->events[n]->kv->value_size > PREFETCHED_BYTES_MAX)
+            return false;
+    return true;
+}
+
 bool large_values_prefetch(struct large_values *v, struct slice message)
 {
     Etcdserverpb__WatchResponse *r;
-    size_t n = 0;
 
     if (v->running == LARGE_VALUE_FETCHES_MAX || v->batches.unfinished || is_full(v))
         return false;
     r = etcdserverpb__watch_response__unpack(&v->fs->arena.allocator, message.len, message.data);
-    while (r && n < r->n_events && r->events[n]->kv && r->events[n]->kv->value_size <= PREFETCHED_BYTES_MAX)
-        n++;
-    if (r && n == r->n_events)
+    if (r && has_only_prefetchable_values(r))
         (void)large_values_complete(v, r);
     arena_reset(&v->fs->arena);
     return true;

@@ -38,11 +38,17 @@ bool permitted_key(const struct fs *fs, struct slice key)
     return !fs->store->is_limited || !fs->store->permissions || has_key(fs, KEY_PERMISSION_READ, key);
 }
 
+/* Returns whether the store user may read only some keys of the mount, and the mount knows which. */
+static bool has_known_limits(const struct fs *fs)
+{
+    return fs->store->is_limited && fs->store->permissions;
+}
+
 bool permitted_directory(const struct fs *fs, struct slice prefix)
 {
     if (slice_equal(prefix, buf_slice(&fs->root)))
         return !fs->store->is_limited;
-    return !fs->store->is_limited || !fs->store->permissions || has_all(fs, KEY_PERMISSION_READ, prefix);
+    return !has_known_limits(fs) || has_all(fs, KEY_PERMISSION_READ, prefix);
 }
 
 struct slice permitted_any_key(const struct fs *fs)
@@ -51,10 +57,11 @@ struct slice permitted_any_key(const struct fs *fs)
     struct slice first, from, to;
 
     fs_root_range(fs, &first, &end);
-    return fs->store->is_limited && fs->store->permissions &&
-                   key_permissions_next(fs->store->permissions, KEY_PERMISSION_READ, first, buf_slice(&end), &from, &to)
-               ? from
-               : first;
+    if (!has_known_limits(fs))
+        return first;
+    if (!key_permissions_next(fs->store->permissions, KEY_PERMISSION_READ, first, buf_slice(&end), &from, &to))
+        return first;
+    return from;
 }
 
 /* Creating or removing a name writes the directory's marker or its stamp, which has the same permission. */
@@ -91,8 +98,9 @@ bool permitted_to_write(struct op *op, struct slice key, op_go_fn again)
 
 bool permitted_is_partial(const struct fs *fs, struct slice prefix)
 {
-    return fs->store->is_limited && fs->store->permissions && !has_all(fs, KEY_PERMISSION_READ, prefix) &&
-           (has_any(fs, KEY_PERMISSION_READ, prefix) || slice_equal(prefix, buf_slice(&fs->root)));
+    if (!has_known_limits(fs) || has_all(fs, KEY_PERMISSION_READ, prefix))
+        return false;
+    return has_any(fs, KEY_PERMISSION_READ, prefix) || slice_equal(prefix, buf_slice(&fs->root));
 }
 
 enum permitted permitted_name(struct op *op)
@@ -100,7 +108,7 @@ enum permitted permitted_name(struct op *op)
     struct fs *fs = op->fs;
     bool may_file, may_dir;
 
-    if (!fs->store->is_limited || !fs->store->permissions)
+    if (!has_known_limits(fs))
         return PERMITTED_REQUEST;
     may_file = buf_len(&op->key) && has_key(fs, KEY_PERMISSION_READ, buf_slice(&op->key));
     may_dir = buf_len(&op->end) && has_all(fs, KEY_PERMISSION_READ, buf_slice(&op->end));

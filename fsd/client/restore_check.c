@@ -55,7 +55,9 @@ static bool probe_matches(const struct restore_probe *f, enum restore_probe_kind
         return true;
     if (kind == RESTORE_PROBE_DELETE) /* an exchange of directories deletes keys and puts them again in one revision */
         return !kv || kv->mod_revision == f->rev;
-    return kv && kv->mod_revision == f->rev && (kind == RESTORE_PROBE_DELTA || crc32c(0, kv->value.data, kv->value.len) == f->checksum);
+    if (!kv || kv->mod_revision != f->rev)
+        return false;
+    return kind == RESTORE_PROBE_DELTA || crc32c(0, kv->value.data, kv->value.len) == f->checksum;
 }
 
 bool restore_check_matches(const struct restore_check *p, const Etcdserverpb__TxnResponse *r)
@@ -72,9 +74,12 @@ bool restore_check_note_compaction(struct restore_check *p)
 {
     struct restore_probe *oldest = NULL;
 
-    for (struct restore_probe *f = p->probes; f < p->probes + RESTORE_PROBE_KINDS; f++)
-        if (f->rev && !f->is_compacted && (!oldest || f->rev < oldest->rev))
+    for (struct restore_probe *f = p->probes; f < p->probes + RESTORE_PROBE_KINDS; f++) {
+        if (!f->rev || f->is_compacted)
+            continue;
+        if (!oldest || f->rev < oldest->rev)
             oldest = f;
+    }
     if (oldest)
         oldest->is_compacted = true;
     return oldest != NULL;

@@ -165,6 +165,11 @@ static void on_user(void *arg, enum status st, struct slice message, struct slic
     fetch_next_role(r);
 }
 
+static bool are_roles_unchanged(const struct rights *r)
+{
+    return r->fetched_revision && r->fetched_revision == r->revision;
+}
+
 /* etcd before 3.7 allows AuthStatus only for root, and before 3.5 lacks it. The roles are then fetched every time. */
 static void on_status(void *arg, enum status st, struct slice message, struct slice text)
 {
@@ -178,7 +183,7 @@ static void on_status(void *arg, enum status st, struct slice message, struct sl
     r->fetched_revision = status && status->enabled ? status->authrevision : 0;
     if (is_off)
         install_full_access(r);
-    else if (st == ST_UNREACHABLE || st == ST_TIMEOUT || (r->fetched_revision && r->fetched_revision == r->revision))
+    else if (st == ST_UNREACHABLE || st == ST_TIMEOUT || are_roles_unchanged(r))
         finish(r, st);
     else
         send_request(r, PATH_USER_GET, r->user, on_user);

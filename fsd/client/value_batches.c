@@ -116,8 +116,9 @@ void value_batches_init(struct value_batches *v, struct fs *fs, struct loop_task
 static struct value_batch *batch_with_space(struct value_batches *v, size_t bytes)
 {
     struct value_batch *b = TAILQ_LAST(&v->all, value_batch_list);
+    bool is_unsent = b && !b->rpc && !b->has_ended;
 
-    if (b && !b->rpc && !b->has_ended && b->count < BATCH_VALUES_MAX && b->bytes + bytes <= BATCH_BYTES_MAX)
+    if (is_unsent && b->count < BATCH_VALUES_MAX && b->bytes + bytes <= BATCH_BYTES_MAX)
         return b;
     b = mem_zero(sizeof *b);
     b->owner = v;
@@ -145,8 +146,9 @@ void value_batches_add(struct value_batches *v, const Mvccpb__KeyValue *kv)
 /* The time tells the event from one of a restored store that has reused the revision. */
 static bool is_value_of(const Mvccpb__KeyValue *read, const Mvccpb__KeyValue *event)
 {
-    return read && read->mod_revision == event->mod_revision && read->version == event->version && read->mod_time == event->mod_time &&
-           read->value.len == event->value_size;
+    if (!read || read->value.len != event->value_size)
+        return false;
+    return read->mod_revision == event->mod_revision && read->version == event->version && read->mod_time == event->mod_time;
 }
 
 bool value_batches_fill(const struct value_batches *v, Mvccpb__KeyValue *kv)

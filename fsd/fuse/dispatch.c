@@ -109,7 +109,16 @@ static bool has_outdated_name(const struct fs *fs, const struct ino *i)
 {
     bool is_blocked = fs->teller.blocked_ns && !state_is_invalidated(fs, i);
 
-    return won_name_hides(fs, i) || (is_blocked && i->kind == INO_FILE && i->removed && !ino_is_open(i));
+    if (won_name_hides(fs, i))
+        return true;
+    if (!is_blocked)
+        return false;
+    return i->kind == INO_FILE && i->removed && !ino_is_open(i);
+}
+
+static bool is_offline_without_cache(const struct fs *fs)
+{
+    return !fs->keep && !grpc_channel_is_connected(fs->channel);
 }
 
 static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
@@ -126,7 +135,7 @@ static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *
     op->may_be_open = op->fs->options.kernel_checks && !fi; /* the kernel's permission check */
     if (has_outdated_name(op->fs, op->ino))
         op_fail(op, ESTALE);
-    else if (id == INO_ROOT && op->ino->attributes_rev && !op->fs->keep && !grpc_channel_is_connected(op->fs->channel))
+    else if (id == INO_ROOT && op->ino->attributes_rev && is_offline_without_cache(op->fs))
         reply_last_attributes(op);
     else
         view_ops_of(op->fs, op->ino->view)->getattr(op);

@@ -23,9 +23,11 @@ struct check {               /* op->own */
 
 static unsigned rule_of_revision(const struct ino *i, const struct saved_call *call, struct mode_query *q)
 {
+    bool is_exec = call->kind == CALL_OPEN && call->fi.flags & OPEN_FOR_EXEC;
+
     q->key = ino_key(i);
     q->search = (struct mode_search){.question = MODES_SINCE_REV, .is_dir = i->kind == INO_DIR, .rev = i->view->rev};
-    return call->kind == CALL_LOOKUP || (call->kind == CALL_OPEN && call->fi.flags & OPEN_FOR_EXEC) ? X_OK : R_OK;
+    return call->kind == CALL_LOOKUP || is_exec ? X_OK : R_OK;
 }
 
 /* Following a file needs no right on the file: stat(2) shows its changes, too. watch_filter.h checks each line. */
@@ -84,6 +86,11 @@ static bool is_unchecked_xattr(const char *name)
            slice_has_prefix(slice_of_text(name), slice_of_text("system."));
 }
 
+static bool is_exempt(const struct saved_call *call)
+{
+    return call->kind == CALL_GETXATTR && is_unchecked_xattr(call->name);
+}
+
 void view_guard_check(fuse_req_t req, struct saved_call *call, saved_call_fn next)
 {
     struct fs *fs = fs_of(req);
@@ -93,7 +100,7 @@ void view_guard_check(fuse_req_t req, struct saved_call *call, saved_call_fn nex
     struct check *c;
     struct op *op;
 
-    if (i && view_checks_lookups(fs, i->view) && !(call->kind == CALL_GETXATTR && is_unchecked_xattr(call->name))) {
+    if (i && view_checks_lookups(fs, i->view) && !is_exempt(call)) {
         query = (struct mode_query){.needs_new_head = true};
         rights = i->view->rev ? rule_of_revision(i, call, &query) : rule_of_watch(i, call, &query);
     }

@@ -18,18 +18,25 @@ struct dir_keys dir_keys_of(int64_t rev, int64_t marker_rev, const Mvccpb__KeyVa
 
 bool dir_identity_differs(const struct dir_identity *d, const struct dir_keys *now)
 {
+    bool has_same_marker = now->marker_rev && now->marker_rev == d->seen.marker_rev;
+    bool has_same_stamp = now->stamp_rev && now->stamp_rev == d->seen.stamp_rev;
+
     if (!d->seen.rev || now->rev <= d->seen.rev)
         return false;
     if (dir_identity_is_weak(d))
         return now->is_made && now->stamp_rev > d->seen.rev;
-    return !(now->marker_rev && now->marker_rev == d->seen.marker_rev) && !(now->stamp_rev && now->stamp_rev == d->seen.stamp_rev);
+    return !has_same_marker && !has_same_stamp;
 }
 
 bool dir_identity_excludes_stamp(const struct dir_identity *d, const Mvccpb__KeyValue *stamp)
 {
     struct dir_keys now = dir_keys_of(stamp->mod_revision, 0, stamp);
 
-    return d->seen.rev && now.stamp_rev > d->seen.rev && (d->seen.stamp_rev || (dir_identity_is_weak(d) && now.is_made));
+    if (!d->seen.rev || now.stamp_rev <= d->seen.rev)
+        return false;
+    if (d->seen.stamp_rev) /* the directory had an earlier stamp */
+        return true;
+    return dir_identity_is_weak(d) && now.is_made;
 }
 
 void dir_identity_update(struct dir_identity *d, const struct dir_keys *now)

@@ -23,5 +23,7 @@ enum stale_action estale_decide(const struct stale_open *c)
         return STALE_OPEN_INODE;                                             /* only that content fits the kernel's size and pages */
     if (c->attempt != ATTEMPT_SAME_INODE || (c->needs_newest && !c->writes)) /* the latter is a bind mount of the file, for example */
         return STALE_OPEN_BY_NAME;
-    return c->has_content && (c->accepts_writers || !c->writes) ? STALE_OPEN_INODE : STALE_FAIL;
+    if (c->writes && !c->accepts_writers)
+        return STALE_FAIL;
+    return c->has_content ? STALE_OPEN_INODE : STALE_FAIL;
 }

@@ -9,7 +9,9 @@ enum open_how sharing_open(const struct open_case *c)
         return OPEN_RETRY;
     if (c->writes) /* a write would change the size that page cache readers rely on */
         return c->cached ? OPEN_RETRY : OPEN_DIRECT;
-    return !c->is_watched && c->known && !c->awaited && !c->written ? OPEN_CACHED : OPEN_DIRECT;
+    if (c->awaited || c->written)
+        return OPEN_DIRECT;
+    return c->known && !c->is_watched ? OPEN_CACHED : OPEN_DIRECT;
 }
 
 /*
@@ -22,7 +24,9 @@ bool sharing_needs_private_inode(const struct watched_case *c)
         return false;
     if (c->has_readers && !c->has_same_pin)
         return true;
-    return !c->is_exec && (c->is_busy || (c->has_readers && c->may_be_larger));
+    if (c->is_exec)
+        return false;
+    return c->is_busy || (c->has_readers && c->may_be_larger);
 }
 
 enum change_how sharing_change(bool cached, bool only_grows)
@@ -37,6 +41,12 @@ static uint64_t hash_of(struct slice key)
     return hash_bytes(HASH_BASIS, key.data, key.len);
 }
 
+/* Callers without a PID are distinguished by their keys. */
+static bool is_same_caller(const struct open_retry *a, const struct open_retry *b)
+{
+    return a->pid == b->pid && (b->pid || a->key_hash == b->key_hash);
+}
+
 /*
  * Removes the expired entries and the one that r replaces. Then adds r, unless `limit` entries remain. While there is space, an expired
  * entry stays for a while, because its thread may be waiting for the store.
@@ -47,7 +57,7 @@ static bool add_retry(struct open_retries *s, const struct open_retry *r, unsign
 
     for (unsigned n = s->count; n--;) {
         struct open_retry *old = &s->entries[n];
-        if (old->until_ns <= expired_ns || (old->pid == r->pid && (r->pid || old->key_hash == r->key_hash)))
+        if (old->until_ns <= expired_ns || is_same_caller(old, r))
             *old = s->entries[--s->count];
     }
     if (s->count >= limit)
@@ -115,7 +125,9 @@ static bool is_second(const struct open_retries *s, const struct open_retry *r)
 static bool merge_into_open(struct open_retries *s, const struct open_retry *walk)
 {
     for (struct open_retry *r = s->entries; r < s->entries + s->count; r++) {
-        if (r->pid != walk->pid || r->call != RETRIED_OPEN || r->is_diverted || walk->at_ns >= r->until_ns)
+        if (r->pid != walk->pid || r->call != RETRIED_OPEN)
+            continue;
+        if (r->is_diverted || walk->at_ns >= r->until_ns)
             continue;
         r->at_ns = walk->at_ns;
         r->may_read = walk->may_read;
@@ -143,7 +155,9 @@ void open_retries_add_call(struct open_retries *s, enum retried_call call, struc
 void open_retries_postpone(struct open_retries *s, struct slice key, int32_t pid, int64_t begun_ns, int64_t now_ns)
 {
     for (struct open_retry *r = s->entries; r < s->entries + s->count; r++) {
-        if (r->pid != pid || r->is_diverted || begun_ns >= r->until_ns || (!pid && r->key_hash != hash_of(key)))
+        if (r->pid != pid || r->is_diverted || begun_ns >= r->until_ns)
+            continue;
+        if (!pid && r->key_hash != hash_of(key))
             continue;
         r->until_ns = now_ns + (r->until_ns - begun_ns < OPEN_RETRY_NS ? r->until_ns - begun_ns : OPEN_RETRY_NS);
     }
@@ -154,9 +168,11 @@ static const struct open_retry *find_retry(const struct open_retries *s, enum re
 {
     uint64_t hash = hash_of(key);
 
-    for (const struct open_retry *r = s->entries; r < s->entries + s->count; r++)
-        if (r->pid == pid && r->call == call && r->key_hash == hash && now_ns < r->until_ns)
+    for (const struct open_retry *r = s->entries; r < s->entries + s->count; r++) {
+        bool is_same_call = r->pid == pid && r->call == call && r->key_hash == hash;
+        if (is_same_call && now_ns < r->until_ns)
             return r;
+    }
     return NULL;
 }
 
@@ -188,7 +204,9 @@ static bool is_at_or_below(struct slice key, const struct open_retry *r)
 
     if (key.len < len || hash_of(slice_of(key.data, len)) != r->key_hash)
         return false;
-    return !len || key.len == len || key.data[len - 1] == '/' || key.data[len] == '/';
+    if (!len || key.len == len)
+        return true;
+    return key.data[len - 1] == '/' || key.data[len] == '/';
 }
 
 bool open_retries_is_used(const struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
@@ -197,7 +215,9 @@ bool open_retries_is_used(const struct open_retries *s, struct slice key, int32_
 
     if (!r || !r->may_read || now_ns - r->at_ns >= DIVERTED_RETRY_NS)
         return false;
-    return r->call == RETRIED_OPEN || r->ino == ino || r->has_passed_link || is_at_or_below(key, r);
+    if (r->call == RETRIED_OPEN || r->has_passed_link)
+        return true;
+    return r->ino == ino || is_at_or_below(key, r);
 }
 
 bool open_retries_is_diverted(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)

@@ -40,13 +40,21 @@ static bool action_of_put(const struct key_change *c, struct file_action *ret_ac
     return !ret_action->is_dir || (c->is_new && c->is_empty);
 }
 
+static bool looks_like_rename(const struct side *deleted, const struct side *written)
+{
+    if (!deleted->count || deleted->count != written->count)
+        return false;
+    if (!deleted->is_one_tree || !written->is_one_tree)
+        return false;
+    return slice_ends_with_slash(deleted->top) == slice_ends_with_slash(written->top);
+}
+
 void actions_of_revision(const struct key_change *changes, size_t count, void (*report)(void *arg, const struct file_action *a), void *arg)
 {
     struct side deleted = summarize(changes, count, true, slice_of(NULL, 0)), written = summarize(changes, count, false, deleted.top);
     struct file_action a;
 
-    if (deleted.count && deleted.count == written.count && deleted.is_one_tree && written.is_one_tree &&
-        slice_ends_with_slash(deleted.top) == slice_ends_with_slash(written.top)) {
+    if (looks_like_rename(&deleted, &written)) {
         a = (struct file_action){
             .kind = ACTION_RENAME, .is_dir = slice_ends_with_slash(deleted.top), .key = deleted.top, .to = written.top};
         report(arg, &a);

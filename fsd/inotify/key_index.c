@@ -241,8 +241,10 @@ static enum difference difference_of_known(const struct key_index *x, const stru
         return RECREATED;
     if (v->mod_rev != old->mod_rev)
         return WRITTEN;
+    if (!x->is_restored)
+        return SAME;
     /* After a restore, only the commit time distinguishes two writes with the same revision. */
-    return x->is_restored && (!v->mod_time_ns || v->mod_time_ns != old->mod_time_ns) ? WRITTEN : SAME;
+    return v->mod_time_ns && v->mod_time_ns == old->mod_time_ns ? SAME : WRITTEN;
 }
 
 bool key_index_put(struct key_index *x, struct slice key, const struct key_version *v)
@@ -256,14 +258,17 @@ bool key_index_put(struct key_index *x, struct slice key, const struct key_versi
     if (!e)
         return is_new;
     /* During a scan, the event may be the first sign of a directory that was created in the gap. */
-    if (is_absent)
-        count_key(x, key, x->is_scanning && x->is_complete && v->create_rev != v->mod_rev ? CREATED : SAME, v->create_rev);
+    if (is_absent) {
+        bool is_from_gap = x->is_scanning && x->is_complete && v->create_rev != v->mod_rev;
+        count_key(x, key, is_from_gap ? CREATED : SAME, v->create_rev);
+    }
     e->version = *v;
     e->difference = SAME;
     e->is_current = true;
     e->is_deleted = false;
-    return is_new &&
-           !(slice_ends_with_slash(key) && key_index_is_older(x, key, v->create_rev)); /* chmod gives an implicit directory a marker */
+    if (is_new && slice_ends_with_slash(key))
+        return !key_index_is_older(x, key, v->create_rev); /* chmod gives an implicit directory a marker */
+    return is_new;
 }
 
 void key_index_delete(struct key_index *x, struct slice key)
@@ -296,7 +301,9 @@ bool key_index_is_older(const struct key_index *x, struct slice owner, int64_t r
 {
     const struct entry *e = find_owner(x, owner);
 
-    return e ? e->version.create_rev < rev : !x->is_complete || slice_equal(owner, x->root);
+    if (e)
+        return e->version.create_rev < rev;
+    return !x->is_complete || slice_equal(owner, x->root);
 }
 
 void key_index_set_attributes(struct key_index *x, struct slice owner, const struct key_version *v)
@@ -428,13 +435,19 @@ static void report_attributes(struct key_index *x, report_fn report, void *arg)
     }
 }
 
+static bool has_unreported_removal(const struct entry *e)
+{
+    if (!e->is_current)
+        return e->difference != CREATED;
+    return !e->is_deleted && e->difference == RECREATED;
+}
+
 static void report_removals(struct key_index *x, report_fn report, void *arg)
 {
     struct entry *e, *next;
 
     HASH_ITER (hh, x->keys, e, next) {
-        bool was_removed = !e->is_current ? e->difference != CREATED : !e->is_deleted && e->difference == RECREATED;
-        if (was_removed && !slice_ends_with_slash(key_of(e)))
+        if (has_unreported_removal(e) && !slice_ends_with_slash(key_of(e)))
             report(arg, &(struct file_action){.kind = ACTION_REMOVE, .key = key_of(e)});
         if (!e->is_current)
             uncount_key(x, key_of(e), report, arg);

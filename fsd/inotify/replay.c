@@ -256,18 +256,25 @@ static struct replay *replay_new(struct replay_queue *all, const struct view *vi
     return r;
 }
 
+/* Returns whether the kernel knows the changed inode, or the directory that a rename moves it to. */
+static bool knows_inode_or_destination(struct fs *fs, const struct view *view, const struct file_action *a)
+{
+    if (find_known(fs, view, a->is_dir ? INO_DIR : INO_FILE, a->key))
+        return true;
+    return a->kind == ACTION_RENAME && find_known(fs, view, INO_DIR, ns_parent(a->to, buf_slice(&fs->root)));
+}
+
 /* Queues a replay. Returns NULL if no process can be watching, or if the queue is full. */
 static struct replay *enqueue_in(struct replay_queue *all, const struct view *view, const struct file_action *a)
 {
     struct fs *fs = all->fs;
-    struct slice root = buf_slice(&fs->root);
     const struct ino *dir = find_known(fs, view, INO_DIR, parent_of(fs, a->key));
     struct replay *r;
+    bool drops_events = all->count == REPLAY_QUEUE_MAX || (all->is_truncated && a->kind != ACTION_RENAME);
 
-    if (!dir && !find_known(fs, view, a->is_dir ? INO_DIR : INO_FILE, a->key) &&
-        (a->kind != ACTION_RENAME || !find_known(fs, view, INO_DIR, ns_parent(a->to, root))))
+    if (!dir && !knows_inode_or_destination(fs, view, a))
         return NULL;
-    if ((all->count == REPLAY_QUEUE_MAX || (all->is_truncated && a->kind != ACTION_RENAME)) && !all->is_full) {
+    if (drops_events && !all->is_full) {
         log_warning("mount.inotify_overflow", "the inotify queue is full; dropping events (.watch drops none) limit=%u", REPLAY_QUEUE_MAX);
         all->is_full = true;
     }
@@ -306,8 +313,9 @@ static struct slice implicit_parent(struct fs *fs, struct slice key)
 {
     struct slice dir = ns_parent(key, buf_slice(&fs->root));
     const struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, dir);
+    bool is_root = dir.len <= buf_len(&fs->root), has_marker = i && i->marked;
 
-    return dir.len <= buf_len(&fs->root) || (i && i->marked) ? slice_of(NULL, 0) : dir;
+    return is_root || has_marker ? slice_of(NULL, 0) : dir;
 }
 
 static bool is_noted(const struct replay_queue *all, struct slice dir)
@@ -440,7 +448,9 @@ bool replay_is_busy(const struct fs *fs)
 {
     const struct replay_queue *all = fs->replays;
 
-    return all && (all->current || all->call || !TAILQ_EMPTY(&all->waiting) || rescan_is_busy(all->rescan));
+    if (!all)
+        return false;
+    return all->current || all->call || !TAILQ_EMPTY(&all->waiting) || rescan_is_busy(all->rescan);
 }
 
 static void replay_on_open(struct fs *fs)

@@ -108,8 +108,9 @@ static void lookup_changed(fuse_req_t req, const struct replay *r, fuse_ino_t pa
 {
     struct fs *fs = fs_of(req);
     struct ino *i = find_known(fs, r->view, r->job.is_dir ? INO_DIR : INO_FILE, buf_slice(&r->key));
+    bool is_open_file = i && i->kind == INO_FILE && ino_is_open(i);
 
-    if (r->view->local && !(i && i->kind == INO_FILE && ino_is_open(i)))
+    if (r->view->local && !is_open_file)
         wrapped.lookup(req, parent, name);
     else
         reply_entry(req, i ? i : placeholder(fs, r->job.is_dir), NULL);
@@ -127,7 +128,9 @@ static void release_if_newer(struct fs *fs, struct ino **held, int64_t rev)
 {
     const struct ino *i = *held;
 
-    if (i && i->kind == INO_DIR && i->create_time_ns && i->attributes_rev >= rev)
+    if (!i || i->kind != INO_DIR)
+        return;
+    if (i->create_time_ns && i->attributes_rev >= rev)
         ino_release(&fs->table, TAKE(*held));
 }
 

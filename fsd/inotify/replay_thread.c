@@ -39,6 +39,11 @@ static dev_t get_dev(int at, const char *path)
     return statx(at, path, AT_STATX_DONT_SYNC | (*path ? 0 : AT_EMPTY_PATH), 0, &st) < 0 ? 0 : makedev(st.stx_dev_major, st.stx_dev_minor);
 }
 
+static bool is_on_mount(const struct replay_thread *t, int fd, int64_t mount_id)
+{
+    return t->dev && get_dev(fd, "") == t->dev && file_get_mount_id(fd, "", 0) == mount_id;
+}
+
 /* Opens one name at a time, so that neither a link nor another mount leads elsewhere. Calls relative to a link fail with ENOTDIR. */
 static int open_dir(const struct replay_thread *t, const char *dir)
 {
@@ -48,7 +53,7 @@ static int open_dir(const struct replay_thread *t, const char *dir)
 
     snprintf(path, sizeof path, "%s", dir);
     while (fd >= 0) {
-        bool is_inside = t->dev && get_dev(fd, "") == t->dev && file_get_mount_id(fd, "", 0) == mount_id && strlen(dir) < sizeof path;
+        bool is_inside = is_on_mount(t, fd, mount_id) && strlen(dir) < sizeof path;
         int parent = fd;
         if (is_inside && !rest)
             break;

@@ -55,8 +55,11 @@ static bool find_owner(const struct rescan *s, struct slice key, struct buf *ret
     struct slice directory, component;
 
     buf_clear(ret_owner);
-    return !attributes_stamp_owner(key, &directory, &component) && attributes_owner_key(key, ret_owner) && buf_len(ret_owner) &&
-           slice_has_prefix(buf_slice(ret_owner), buf_slice(&s->fs->root));
+    if (attributes_stamp_owner(key, &directory, &component))
+        return false;
+    if (!attributes_owner_key(key, ret_owner))
+        return false;
+    return buf_len(ret_owner) && slice_has_prefix(buf_slice(ret_owner), buf_slice(&s->fs->root));
 }
 
 static void log_overflow(struct rescan *s)

@@ -45,6 +45,16 @@ static void request_lock(struct fh *fh, fuse_req_t req, int how)
     lock_request(l);
 }
 
+static bool must_release(const struct lock *l, int how)
+{
+    bool wants_exclusive = how & LOCK_EX;
+
+    if (how & LOCK_UN || l->state == LOCK_LOST)
+        return true;
+    /* Converting a lock is not atomic: see flock(2). */
+    return (l->ranges.list[0].kind == RANGE_EXCLUSIVE) != wants_exclusive;
+}
+
 void fs_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int how)
 {
     struct fh *fh = fh_of(fi);
@@ -55,8 +65,7 @@ void fs_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int how
         fuse_reply_err(req, lock_outside_tree(fh->ino->view, kind_of(how)));
         return;
     }
-    /* Converting a lock is not atomic: see flock(2). */
-    if (l && (how & LOCK_UN || l->state == LOCK_LOST || (l->ranges.list[0].kind == RANGE_EXCLUSIVE) != ((how & LOCK_EX) != 0)))
+    if (l && must_release(l, how))
         lock_release(fh->lock, EINTR);
     l = fh->lock;
     if (how & LOCK_UN || (l && l->state == LOCK_HELD)) {

@@ -66,11 +66,14 @@ struct lock *lock_next_of(const struct locks *all, const struct lock *from, cons
     CLEANUP(buf_fini) struct buf queue_prefix = {0};
 
     wait_queue_prefix(ino_key(fh->ino), true, &queue_prefix);
-    /* Compare the inode too, because the file may have been renamed. */
-    while (l && !(l->is_fcntl && l->owner == owner && l->state >= LOCK_HELD &&
-                  (l->fence.fh->ino == fh->ino || slice_equal(buf_slice(&l->queue_prefix), buf_slice(&queue_prefix)))))
-        l = TAILQ_NEXT(l, link);
-    return l;
+    for (; l; l = TAILQ_NEXT(l, link)) {
+        if (!l->is_fcntl || l->owner != owner || l->state < LOCK_HELD)
+            continue;
+        /* Compare the inode too, because the file may have been renamed. */
+        if (l->fence.fh->ino == fh->ino || slice_equal(buf_slice(&l->queue_prefix), buf_slice(&queue_prefix)))
+            return l;
+    }
+    return NULL;
 }
 
 void lock_cancel_wait(struct lock *l)
@@ -267,10 +270,12 @@ static const struct lock *find_local_blocker(const struct lock *l)
 {
     const struct lock *other;
 
-    TAILQ_FOREACH (other, &l->all->list, link)
-        if (other->is_fcntl && other->state != LOCK_RELEASED && slice_equal(buf_slice(&other->fence.key), buf_slice(&l->blocker_key)) &&
-            !ranges_are_compatible(&other->ranges, &l->ranges))
+    TAILQ_FOREACH (other, &l->all->list, link) {
+        if (!other->is_fcntl || other->state == LOCK_RELEASED)
+            continue;
+        if (slice_equal(buf_slice(&other->fence.key), buf_slice(&l->blocker_key)) && !ranges_are_compatible(&other->ranges, &l->ranges))
             return other;
+    }
     return NULL;
 }
 

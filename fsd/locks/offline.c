@@ -20,10 +20,16 @@ const struct lock *offline_find_conflict(const struct locks *all, struct slice q
 {
     const struct lock *l;
 
-    TAILQ_FOREACH (l, &all->list, link)
-        if ((l->state == LOCK_GRANTED || l->state == LOCK_HELD) && (l->is_offline || !only_offline) && l->owner != owner &&
-            slice_equal(buf_slice(&l->queue_prefix), queue_prefix) && ranges_find_conflict(&l->ranges, wanted))
+    TAILQ_FOREACH (l, &all->list, link) {
+        if (l->state != LOCK_GRANTED && l->state != LOCK_HELD)
+            continue;
+        if (only_offline && !l->is_offline)
+            continue;
+        if (l->owner == owner)
+            continue;
+        if (slice_equal(buf_slice(&l->queue_prefix), queue_prefix) && ranges_find_conflict(&l->ranges, wanted))
             return l;
+    }
     return NULL;
 }
 
@@ -172,7 +178,9 @@ bool offline_take_request(struct lock *l)
 {
     struct fs *fs = l->all->fs;
 
-    if (l->ranges.list[0].kind != RANGE_SHARED || !l->fence.fh->ino->view->local || !offline_cache_has_tree(fs) || is_downgrade(l))
+    if (l->ranges.list[0].kind != RANGE_SHARED || !l->fence.fh->ino->view->local)
+        return false;
+    if (!offline_cache_has_tree(fs) || is_downgrade(l))
         return false;
     l->requested_ns = loop_now_ns(fs->loop);
     lock_schedule(l, poll_request, offline_cache_is_serving(fs) ? 0 : POLL_NS);

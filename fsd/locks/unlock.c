@@ -142,6 +142,7 @@ static void on_written(struct op *op, enum status st, struct slice response)
     struct lock *l = lock_of(op);
     const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
     const Mvccpb__KeyValue *kv = r ? txn_kv(r, 0) : NULL;
+    bool has_session_ended = st == ST_CANCELED || st == ST_LEASE_NOT_FOUND || l->lease != l->all->lease;
 
     if (r && r->succeeded) {
         l->mod_rev = r->header->revision;
@@ -149,7 +150,7 @@ static void on_written(struct op *op, enum status st, struct slice response)
     } else if (kv) {
         l->mod_rev = kv->mod_revision;
         write_ranges(op);
-    } else if (r || st == ST_CANCELED || st == ST_LEASE_NOT_FOUND || l->lease != l->all->lease) {
+    } else if (r || has_session_ended) {
         op_end(op); /* the key went with its session */
     } else if (st == ST_LIMIT) {
         op_end(op); /* too many ranges for a reader: the key keeps covering more than is held, which is safe */

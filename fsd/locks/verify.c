@@ -14,7 +14,9 @@
 
 static bool needs_check(const struct lock *l)
 {
-    return l->lease && !l->is_offline && !l->is_extension && (l->state == LOCK_GRANTED || l->fence.is_active);
+    bool has_own_key = l->lease && !l->is_offline && !l->is_extension;
+
+    return has_own_key && (l->state == LOCK_GRANTED || l->fence.is_active);
 }
 
 void verify_cancel(struct lock *l)
@@ -119,10 +121,11 @@ static void on_queue(void *arg, enum status st, struct slice message, struct sli
     struct lock *l = arg;
     CLEANUP(response_cleanup) Etcdserverpb__RangeResponse *r = call_decode(st, message, &etcdserverpb__range_response__descriptor);
     bool is_outdated = l->mod_rev != l->checked_mod_rev && l->mod_rev != MOD_REV_UNKNOWN; /* by a write that was already in flight */
+    bool is_usable = r && r->header && !is_outdated;
 
     (void)text;
     l->check = NULL;
-    if (r && r->header && needs_check(l) && !is_outdated)
+    if (is_usable && needs_check(l))
         compare(l, r);
     finish(l, st);
 }

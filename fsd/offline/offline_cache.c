@@ -173,7 +173,9 @@ static void retry_failed_write(struct fs *fs)
 {
     struct offline_cache *c = fs->keep;
 
-    if (!offline_cache_has_tree(fs) || c->is_downloading || c->is_rewriting || offline_file_is_busy(c->file))
+    if (!offline_cache_has_tree(fs))
+        return;
+    if (c->is_downloading || c->is_rewriting || offline_file_is_busy(c->file))
         return;
     if (!offline_file_error(c->file)) {
         c->rewrite_pause_ns = 0;
@@ -325,17 +327,24 @@ int64_t offline_cache_watch_rev(const struct fs *fs)
     return offline_cache_has_tree(fs) ? fs->keep->tree.watch_rev : 0;
 }
 
+static bool has_succeeded(const Etcdserverpb__TxnResponse *r)
+{
+    return r && r->succeeded && r->header;
+}
+
 static void on_write(struct fs *fs, const char *path, struct slice request, struct slice response)
 {
     struct offline_cache *c = fs->keep;
     Etcdserverpb__TxnRequest *r;
     Etcdserverpb__TxnResponse *done;
 
-    if (!c || c->is_downloading || !c->has_tree || strcmp(path, PATH_TXN) != 0)
+    if (!c || c->is_downloading || !c->has_tree)
+        return;
+    if (strcmp(path, PATH_TXN) != 0)
         return;
     r = etcdserverpb__txn_request__unpack(NULL, request.len, request.data);
     done = etcdserverpb__txn_response__unpack(NULL, response.len, response.data);
-    if (r && done && done->succeeded && done->header)
+    if (r && has_succeeded(done))
         offline_tree_apply_txn(&c->tree, &c->watched, r, done->header->revision);
     if (r)
         etcdserverpb__txn_request__free_unpacked(r, NULL);
@@ -495,13 +504,20 @@ static void discard(struct fs *fs)
 
 /* ---- serving reads ---- */
 
+static bool has_unwritten_changes(const struct offline_cache *c)
+{
+    return c->staged.rev || (c->has_tree && buf_len(&c->pending));
+}
+
 bool offline_cache_is_busy(const struct fs *fs)
 {
     const struct offline_cache *c = fs->keep;
 
     if (!c)
         return false;
-    return c->is_downloading || c->is_rewriting || c->staged.rev || (c->has_tree && buf_len(&c->pending)) || offline_file_is_busy(c->file);
+    if (c->is_downloading || c->is_rewriting)
+        return true;
+    return has_unwritten_changes(c) || offline_file_is_busy(c->file);
 }
 
 int offline_cache_write_error(const struct fs *fs)
@@ -620,7 +636,9 @@ enum status offline_cache_start(struct fs *fs, const char *dir, struct slice use
 /* The tree has the mount's own writes before their events arrive. */
 static bool awaits_progress(const struct offline_cache *c)
 {
-    return c && can_commit(c) && (has_unconfirmed_frames(c) || c->tree.rev > c->tree.watch_rev);
+    if (!c || !can_commit(c))
+        return false;
+    return has_unconfirmed_frames(c) || c->tree.rev > c->tree.watch_rev;
 }
 
 void offline_cache_flush(struct fs *fs)

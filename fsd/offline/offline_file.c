@@ -75,14 +75,18 @@ static void begin(struct offline_file *f)
         stop_writing(f, "write");
 }
 
+static bool remove_if_present(const struct offline_file *f, const char *name)
+{
+    return unlinkat(f->dir_fd, name, 0) == 0 || errno == ENOENT;
+}
+
 static void remove_all(struct offline_file *f)
 {
     if (f->fd >= 0)
         close(f->fd);
     f->fd = -1;
     atomic_store(&f->error, 0);
-    if ((unlinkat(f->dir_fd, NAME, 0) < 0 && errno != ENOENT) || (unlinkat(f->dir_fd, NAME_NEW, 0) < 0 && errno != ENOENT) ||
-        fsync(f->dir_fd) < 0)
+    if (!remove_if_present(f, NAME) || !remove_if_present(f, NAME_NEW) || fsync(f->dir_fd) < 0)
         log_error("mount.offline_cache_remove_failed",
                   "cannot remove the offline cache, which must no longer be served: %s; empty the -o keep directory", strerror(errno));
 }

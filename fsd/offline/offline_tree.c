@@ -91,7 +91,11 @@ static struct offline_key *find(const struct offline_tree *t, struct slice key)
 
 static bool is_newer(const struct offline_key *k, const Mvccpb__KeyValue *kv)
 {
-    return !k || k->kv.mod_revision < kv->mod_revision || (k->kv.mod_revision == kv->mod_revision && k->is_predicted);
+    if (!k)
+        return true;
+    if (k->kv.mod_revision == kv->mod_revision)
+        return k->is_predicted;
+    return k->kv.mod_revision < kv->mod_revision;
 }
 
 /*
@@ -176,10 +180,11 @@ static void predict_put(struct offline_tree *t, const Etcdserverpb__TxnRequest *
 {
     const struct offline_key *before = find(t, slice_of(r->key.data, r->key.len));
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
+    bool exists = before && !before->is_deleted;
 
-    if (r->ignore_value && (!before || before->is_deleted || !requires_revision(txn, &before->kv)))
+    if (r->ignore_value && (!exists || !requires_revision(txn, &before->kv)))
         return;
-    if (before && !before->is_deleted)
+    if (exists)
         kv = before->kv;
     else
         kv.create_revision = rev;
@@ -393,8 +398,11 @@ bool offline_tree_apply_frames(struct offline_tree *t, struct slice frames, stru
         if (!next_frame(&r, &payload))
             return false;
         e = mvccpb__event__unpack(NULL, payload.len, payload.data);
-        if (e && e->kv && !offline_tree_apply(t, e->kv, e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE) && ret_unapplied)
-            buf_append(ret_unapplied, frame, FRAME_BYTES + payload.len);
+        if (e && e->kv) {
+            bool is_applied = offline_tree_apply(t, e->kv, e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE);
+            if (!is_applied && ret_unapplied)
+                buf_append(ret_unapplied, frame, FRAME_BYTES + payload.len);
+        }
         if (e)
             mvccpb__event__free_unpacked(e, NULL);
     }
@@ -404,7 +412,8 @@ bool offline_tree_apply_frames(struct offline_tree *t, struct slice frames, stru
 static int64_t mark_of(struct slice payload)
 {
     Mvccpb__Event *e = payload.len <= POSITION_BYTES_MAX ? mvccpb__event__unpack(NULL, payload.len, payload.data) : NULL;
-    int64_t mark = e && e->kv && !e->kv->key.len ? e->kv->version : OFFLINE_MARK_NONE;
+    bool is_mark = e && e->kv && !e->kv->key.len;
+    int64_t mark = is_mark ? e->kv->version : OFFLINE_MARK_NONE;
 
     if (e)
         mvccpb__event__free_unpacked(e, NULL);

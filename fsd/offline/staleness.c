@@ -108,7 +108,9 @@ static bool replaces_known(const struct fs *fs)
     const struct staleness *s = fs->staleness;
     int64_t max_ns = fs->options.max_staleness_ns;
 
-    return !s->known.wall_ns || s->known.rev == s->sent.rev || (max_ns && loop_now_ns(fs->loop) - s->known.monotonic_ns >= max_ns);
+    if (!s->known.wall_ns || s->known.rev == s->sent.rev)
+        return true;
+    return max_ns && loop_now_ns(fs->loop) - s->known.monotonic_ns >= max_ns;
 }
 
 static void on_poll_response(void *arg, enum status st, struct slice message, struct slice text)

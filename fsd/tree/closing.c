@@ -19,6 +19,12 @@ static bool affects(const struct op *closing, const struct ino *i)
     return !i->view->local;
 }
 
+/* Returns whether `call` has locked the key that the commit needs. The two would then wait for each other. */
+static bool is_blocked_by(const struct fs *fs, const struct op *commit, const struct op *call)
+{
+    return call && commit->file && op_with_turn(fs, file_key(commit->file)) == call;
+}
+
 /* fs->ops->all is in order of arrival. Only commits before `call` count, so that a stream of truncations cannot starve it. */
 int64_t closing_wait_until_ns(const struct fs *fs, const struct ino *i, const struct op *call)
 {
@@ -27,7 +33,7 @@ int64_t closing_wait_until_ns(const struct fs *fs, const struct ino *i, const st
     if (!i || !fs->ops->closings)
         return 0;
     for (const struct op *op = TAILQ_FIRST(&fs->ops->all); op != call; op = TAILQ_NEXT(op, link))
-        if (op->closing_until_ns > now && affects(op, i) && !(call && op->file && op_with_turn(fs, file_key(op->file)) == call))
+        if (op->closing_until_ns > now && affects(op, i) && !is_blocked_by(fs, op, call))
             return op->closing_until_ns;
     return 0;
 }

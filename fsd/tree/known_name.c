@@ -13,7 +13,9 @@ static bool still_holds(const struct op *op, int64_t file_rev, int64_t directory
 {
     const struct fs *fs = op->fs;
 
-    if (op->parent->view != VIEW_PLAIN || !op->parent->linked || !buf_len(&op->end) || slice_ends_with_slash(buf_slice(&op->key)))
+    if (op->parent->view != VIEW_PLAIN || !op->parent->linked)
+        return false;
+    if (!buf_len(&op->end) || slice_ends_with_slash(buf_slice(&op->key)))
         return false;
     if (directory_rev < op->floor_rev && fs_watch_rev(fs) < op->floor_rev)
         return false;
@@ -54,7 +56,11 @@ bool known_name_is_file(struct op *op)
 {
     struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, buf_slice(&op->key));
 
-    if (!i || !i->named_rev || !i->known || !i->attributes_known || i->parent_id != op->parent->id || follows_estale(op))
+    if (!i || !i->named_rev)
+        return false;
+    if (!i->known || !i->attributes_known)
+        return false;
+    if (i->parent_id != op->parent->id || follows_estale(op))
         return false;
     if (!still_holds(op, i->mod_rev > i->attributes_rev ? i->mod_rev : i->attributes_rev, i->named_rev))
         return false;

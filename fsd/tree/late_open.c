@@ -36,8 +36,11 @@ static bool keeps_rights(const struct fh *fh, const struct stat *now)
 
 static bool may_write_instead(const struct fh *fh, const struct stat *other)
 {
-    return S_ISREG(other->st_mode) && has_same_owner(fh, other) && !(other->st_mode & NOT_OWNER & ~fh->opened.mode) &&
-           keeps_rights(fh, other);
+    bool has_wider_mode = other->st_mode & NOT_OWNER & ~fh->opened.mode;
+
+    if (!S_ISREG(other->st_mode) || !has_same_owner(fh, other))
+        return false;
+    return !has_wider_mode && keeps_rights(fh, other);
 }
 
 bool late_open_keeps_rights(const struct fs *fs, const struct file *f, const struct attributes *stored)
@@ -57,7 +60,9 @@ bool late_open_keeps_rights(const struct fs *fs, const struct file *f, const str
 
 static bool is_committing(const struct op *op, const struct fh *fh)
 {
-    return fh == op->fh || fh->wrote & FH_FLYING || (!op->fh && fh->truncates && fh->file->truncate);
+    if (fh == op->fh || fh->wrote & FH_FLYING)
+        return true;
+    return !op->fh && fh->truncates && fh->file->truncate;
 }
 
 static bool refuse(struct op *op, const char *cause)
@@ -93,12 +98,13 @@ bool late_open_takes_file(struct op *op, const struct attributes *stored, int64_
 {
     const struct fh *fh;
     struct stat other;
+    bool is_link = stored && S_ISLNK(stored->mode);
 
     if (!late_open_may_begin(op, began_ns))
         return false;
     TAILQ_FOREACH (fh, &op->file->handles, link) {
         attr_fill_owner(op->fs, fh->ino, stored, &other);
-        if (is_committing(op, fh) && ((stored && S_ISLNK(stored->mode)) || !may_write_instead(fh, &other)))
+        if (is_committing(op, fh) && (is_link || !may_write_instead(fh, &other)))
             return refuse(op, "another client has given the name to a file with another owner, Unix group or type, or a wider mode");
     }
     return true;

@@ -37,11 +37,12 @@ static void release_listing(struct op *op)
 static void on_listed(struct op *op, int error)
 {
     const struct prefetch *p = op->own;
+    bool fails_call = error == ETIMEDOUT || error == EHOSTUNREACH || error == EINTR;
 
     if (!error)
         listing_set_loaded(op);
     release_listing(op);
-    p->done(op, error == ETIMEDOUT || error == EHOSTUNREACH || error == EINTR ? error : 0);
+    p->done(op, fails_call ? error : 0);
 }
 
 bool list_ahead_start(struct op *op, void (*done)(struct op *op, int error))

@@ -55,7 +55,8 @@ static int64_t shrinking_until(const struct ino *i, const struct fh *own)
     if (!i->is_shrinking || i->kernel_size.least >= i->size)
         return 0;
     TAILQ_FOREACH (fh, &i->readers, link) {
-        bool is_callers = fh == own || (own && own->pid && own->pid == fh->pid);
+        bool is_same_thread = own && own->pid && own->pid == fh->pid;
+        bool is_callers = fh == own || is_same_thread;
         if (fh->cached && !fh->pages.is_blocked && !is_callers)
             until_ns = fh->opened_ns + STARTING_NS;
     }
@@ -79,7 +80,9 @@ bool page_cache_may_extend(const struct fh *fh)
 {
     if (fh->ino->pin && !fh->writable && fh->ino->pin->rev != fh->rev)
         return false;
-    return size_of(fh) && !fh->blind && !fh->truncates && page_owner(fh)->value == fh->value;
+    if (fh->blind || fh->truncates)
+        return false;
+    return size_of(fh) && page_owner(fh)->value == fh->value;
 }
 
 static int64_t later_start(const struct fh *fh, const struct fh *other, int64_t until_ns)
@@ -116,12 +119,17 @@ static int64_t after_pinned_readers(const struct fh *fh, int64_t until_ns)
     return until_ns;
 }
 
+static bool expects_invalidation(const struct fs *fs, const struct ino *i)
+{
+    return !state_is_invalidated(fs, i) && !fs->teller.blocked_ns;
+}
+
 int64_t page_cache_blocked_until(const struct fs *fs, const struct fh *fh)
 {
     const struct fh *other;
     int64_t now = loop_now_ns(fs->loop), until_ns = after_pinned_readers(fh, shrinking_until(fh->ino, fh));
 
-    if (until_ns <= now && fh->ino->is_shrinking && !state_is_invalidated(fs, fh->ino) && !fs->teller.blocked_ns)
+    if (until_ns <= now && fh->ino->is_shrinking && expects_invalidation(fs, fh->ino))
         until_ns = now + NS_PER_MS; /* for the notices from before it began to shrink */
     if (fh->truncates)
         TAILQ_FOREACH (other, &opened_inode(fh)->readers, link)
@@ -131,19 +139,25 @@ int64_t page_cache_blocked_until(const struct fs *fs, const struct fh *fh)
             until_ns = after_writer(fh, other, now, until_ns);
     if (!fh->truncates && !fh->ino->view->shows_tree) /* the writers of a generated file are in this list */
         TAILQ_FOREACH (other, &fh->ino->readers, link)
-            until_ns = other->truncates ? after_writer(fh, other, now, until_ns) : until_ns;
+            if (other->truncates)
+                until_ns = after_writer(fh, other, now, until_ns);
     if (until_ns > fh->opened_ns + BLOCKED_NS_MAX)
         until_ns = fh->opened_ns + BLOCKED_NS_MAX;
     return until_ns > now ? until_ns : 0;
 }
 
+static bool is_direct_reader(const struct fh *fh)
+{
+    return !fh->writable && !fh->cached;
+}
+
 void page_cache_begin(struct fs *fs, struct fh *fh)
 {
-    if (!fh->writable && !fh->cached) {
+    if (is_direct_reader(fh)) {
         fh_take_newest(fh); /* the kernel's size may be that of the write that it has waited for */
         watched_file_open(fs, fh);
     }
-    if (fs->splices_pages && (fh->truncates || (!fh->writable && !fh->cached)))
+    if (fs->splices_pages && (fh->truncates || is_direct_reader(fh)))
         fh->pages.starting_until_ns = loop_now_ns(fs->loop) + STARTING_NS;
 }
 
@@ -190,11 +204,11 @@ void page_cache_open(struct fs *fs, struct fuse_file_info *fi)
 {
     struct fh *fh = fh_of(fi);
     struct ino *i = fh->ino;
-    bool has_size = kernel_has_size(fh);
+    bool is_cached_with_size = fh->cached && kernel_has_size(fh);
 
     /* A program that writes a file knows its size without asking. execve(2) only maps it, and several processes may fault on one page. */
-    fh->pages.is_trusted = fh->writable || fi->flags & OPENED_BY_EXEC || (fh->cached && has_size);
-    fi->keep_cache = fh->cached && has_size && i->page_rev == fh->rev;
+    fh->pages.is_trusted = fh->writable || fi->flags & OPENED_BY_EXEC || is_cached_with_size;
+    fi->keep_cache = is_cached_with_size && i->page_rev == fh->rev;
     if (fh->writable || fh->truncates)
         page_cache_note_writer(fh);
     fh->has_invalidated = needs_invalidation(fs, fh);
@@ -228,6 +242,16 @@ static bool may_be_for(const struct op *op, const struct fh *fh)
     return fh->pid == op_pid(op) && fh->pages.later_op && op->number >= fh->pages.later_op;
 }
 
+/* Returns whether the kernel is sure to store the size in op's reply, which is the first one for this reader. */
+static bool settles_kernel_size(const struct op *op, const struct fh *fh)
+{
+    bool is_caller_known = op->fh || fh->pid;
+
+    if (fh->pages.is_trusted || !fh->cached)
+        return false;
+    return is_undisturbed(fh) && is_caller_known;
+}
+
 const struct fh *page_cache_note_size(struct op *op, uint64_t size)
 {
     struct ino *i = op->ino;
@@ -239,7 +263,7 @@ const struct fh *page_cache_note_size(struct op *op, uint64_t size)
     TAILQ_FOREACH (fh, &i->readers, link) {
         if (!may_be_for(op, fh))
             continue;
-        if (!fh->pages.is_trusted && fh->cached && is_undisturbed(fh) && (op->fh || fh->pid))
+        if (settles_kernel_size(op, fh))
             i->kernel_size.most = size;
         fh->pages.is_trusted = true;
         if (fh->pages.has_grown || (size == size_of(fh) && has_outgrown_kernel(fh)))
@@ -259,8 +283,11 @@ static bool is_calm(const struct fs *fs, const struct fh *fh)
 {
     const struct ino *i = fh->ino;
 
-    return i->view->shows_tree && fh->rev == i->mod_rev && TAILQ_EMPTY(&i->writers) &&
-           (!i->changed_ns || loop_now_ns(fs->loop) - i->changed_ns >= CALM_NS);
+    if (!i->view->shows_tree)
+        return false;
+    if (fh->rev != i->mod_rev || !TAILQ_EMPTY(&i->writers))
+        return false;
+    return !i->changed_ns || loop_now_ns(fs->loop) - i->changed_ns >= CALM_NS;
 }
 
 static bool is_exact(const struct fs *fs, const struct fh *fh)
@@ -269,7 +296,9 @@ static bool is_exact(const struct fs *fs, const struct fh *fh)
 
     if (i->pin && i->kernel_size.least == i->pin->value->len && i->kernel_size.most == i->pin->value->len)
         return true;
-    return i->kernel_size.least >= size_of(fh) && is_undisturbed(fh) && (fh->cached || is_calm(fs, fh));
+    if (i->kernel_size.least < size_of(fh) || !is_undisturbed(fh))
+        return false;
+    return fh->cached || is_calm(fs, fh);
 }
 
 /* The open of another reader drops the page that a splice waits for, and the splice then starts its requests again. */
@@ -285,16 +314,19 @@ static void confirm_pinned_size(const struct fh *fh)
 {
     struct ino *i = fh->ino;
 
-    if (i->pin && !i->pin->has_moved && fh->seen && is_undisturbed(fh))
+    if (!i->pin || i->pin->has_moved)
+        return;
+    if (fh->seen && is_undisturbed(fh))
         i->kernel_size.most = i->pin->value->len;
 }
 
 static void note_pages(const struct fh *owner, uint64_t end)
 {
     struct ino *i = owner->ino;
+    bool caches_newest = owner->cached && i->linked && owner->rev == i->mod_rev;
 
     /* The open of a cached reader has dropped the pages of older revisions. */
-    i->page_rev = owner->cached && i->linked && owner->rev == i->mod_rev ? owner->rev : 0;
+    i->page_rev = caches_newest ? owner->rev : 0;
     i->has_pages = true;
     if (end <= size_of(owner))
         return;
@@ -311,7 +343,9 @@ static const struct blob *coming_content(const struct fh *owner)
 {
     const struct file *f = owner->ino->file;
 
-    return f && f->coming && !owner->writable && slice_has_prefix(blob_slice(f->coming), blob_slice(owner->value)) ? f->coming : NULL;
+    if (!f || !f->coming || owner->writable)
+        return NULL;
+    return slice_has_prefix(blob_slice(f->coming), blob_slice(owner->value)) ? f->coming : NULL;
 }
 
 static void reply_part(fuse_req_t req, const struct blob *content, const struct page_read_case *c)

@@ -57,7 +57,22 @@ static bool is_suspect_directory(const struct op *op, const struct ino *dir)
 {
     bool is_named = slice_equal(ino_key(dir), buf_slice(&op->end)) || slice_equal(ino_key(dir), buf_slice(&rename_of(op)->to_end));
 
-    return !is_named && dir->view == op->parent->view && dir->identity.seen.rev && !(dir->known && is_watch_complete(op));
+    if (is_named || dir->view != op->parent->view)
+        return false;
+    if (!dir->identity.seen.rev) /* no keys are known to compare with */
+        return false;
+    return !dir->known || !is_watch_complete(op);
+}
+
+static bool is_suspect_inode(const struct op *op, const struct ino *i)
+{
+    if (!i->linked || !view_is_writable(i->view))
+        return false;
+    if (!has_moved(op, ino_key(i)))
+        return false;
+    if (i->kind == INO_FILE)
+        return !TAILQ_EMPTY(&i->readers);
+    return is_suspect_directory(op, i);
 }
 
 static void find_suspects(struct op *op)
@@ -69,8 +84,7 @@ static void find_suspects(struct op *op)
         if (!TAILQ_EMPTY(&f->handles) && has_moved(op, file_key(f)))
             add_suspect(op, INO_FILE, file_key(f));
     HASH_ITER (by_id, op->fs->table.ids, i, next)
-        if (i->linked && view_is_writable(i->view) && has_moved(op, ino_key(i)) &&
-            (i->kind == INO_FILE ? !TAILQ_EMPTY(&i->readers) : is_suspect_directory(op, i)))
+        if (is_suspect_inode(op, i))
             add_suspect(op, i->kind, ino_key(i));
 }
 

@@ -143,12 +143,13 @@ static void refresh_identity(struct op *op, struct ino *dir)
     const struct rename *m = rename_of(op);
     struct dir_keys *seen = &dir->identity.seen;
     bool is_top = slice_equal(ino_key(dir), buf_slice(&m->to_end)) || slice_equal(ino_key(dir), buf_slice(&op->end));
+    bool has_stamp = m->has_moved_stamps && (seen->stamp_rev || is_top);
 
     if (!seen->rev)
         return;
     seen->rev = op->rev;
     seen->marker_rev = seen->marker_rev ? create_rev_of(op, ino_key(dir)) : 0;
-    seen->stamp_rev = m->has_moved_stamps && (seen->stamp_rev || is_top) ? op->rev : 0;
+    seen->stamp_rev = has_stamp ? op->rev : 0;
     seen->is_made = seen->stamp_rev && (seen->is_made || is_top);
 }
 

@@ -19,8 +19,9 @@ static bool is_below(const struct op *op, struct slice key)
 {
     const struct rename *m = rename_of(op);
 
-    return slice_has_prefix(key, buf_slice(&op->end)) ||
-           (rename_exchanges(op) && buf_len(&m->to_end) && slice_has_prefix(key, buf_slice(&m->to_end)));
+    if (slice_has_prefix(key, buf_slice(&op->end)))
+        return true;
+    return rename_exchanges(op) && buf_len(&m->to_end) && slice_has_prefix(key, buf_slice(&m->to_end));
 }
 
 /* Starts committing new files in the directory, and returns whether any commit is running there. The move would lose such a write. */

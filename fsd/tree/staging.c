@@ -16,9 +16,11 @@ bool staging_applies(const struct op *op, int flags, mode_t mode)
 
     if (!(mode & ACCESSPERMS)) /* tar's placeholder for a symbolic link, whose inode number must not change at close(2) */
         return false;
-    return op->fs->options.commit != COMMIT_WRITE && op->parent->view == VIEW_PLAIN &&
-           (flags & (O_ACCMODE | O_EXCL | O_TRUNC | O_APPEND | O_SYNC | O_DSYNC)) == (O_WRONLY | O_EXCL) && !(mode & GROUP_AND_OTHERS) &&
-           (redirection_mode & GROUP_AND_OTHERS);
+    if (op->fs->options.commit == COMMIT_WRITE || op->parent->view != VIEW_PLAIN)
+        return false;
+    if ((flags & (O_ACCMODE | O_EXCL | O_TRUNC | O_APPEND | O_SYNC | O_DSYNC)) != (O_WRONLY | O_EXCL))
+        return false;
+    return !(mode & GROUP_AND_OTHERS) && (redirection_mode & GROUP_AND_OTHERS);
 }
 
 /* Makes close(2) and fsync(2) commit, and report a failure, even if the handle writes no data. */
@@ -39,19 +41,26 @@ void staging_begin(struct fh *fh, const struct fs_options *o)
 
 static bool sets_current_time(const struct attributes_change *c)
 {
-    return (c->set & ATTRIBUTE_MTIME && c->mtime.tv_nsec == UTIME_NOW) || (c->set & ATTRIBUTE_ATIME && c->atime.tv_nsec == UTIME_NOW);
+    if (c->set & ATTRIBUTE_MTIME && c->mtime.tv_nsec == UTIME_NOW)
+        return true;
+    return c->set & ATTRIBUTE_ATIME && c->atime.tv_nsec == UTIME_NOW;
 }
 
 static bool begins_staging(const struct file *f, const struct attributes_change *c)
 {
     const struct fh *fh = TAILQ_FIRST(&f->handles);
+    bool has_one_handle = fh && !TAILQ_NEXT(fh, link);
 
-    return c->set & ATTRIBUTE_MTIME && fh && fh->stages_at_mtime && !fh->failed && !TAILQ_NEXT(fh, link);
+    if (!has_one_handle)
+        return false;
+    return c->set & ATTRIBUTE_MTIME && fh->stages_at_mtime && !fh->failed;
 }
 
 bool staging_accepts(const struct fs *fs, const struct file *f, const struct attributes_change *c)
 {
-    if (!f || op_with_turn(fs, file_key(f)) || c->set & ATTRIBUTE_EXTENDED || sets_current_time(c))
+    if (!f || op_with_turn(fs, file_key(f)))
+        return false;
+    if (c->set & ATTRIBUTE_EXTENDED || sets_current_time(c))
         return false;
     if (!f->is_staged)
         return begins_staging(f, c);

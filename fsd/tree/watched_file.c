@@ -14,8 +14,11 @@ bool watched_file_diverts(struct op *op, bool is_exec)
     int64_t now = loop_now_ns(op->fs->loop);
     struct watched_case c;
 
-    if (!watched_file_is(op->fs, i) || !i->linked || !i->value || !op_pid(op) ||
-        open_retries_is_used(retries, ino_key(i), op_pid(op), i->id, op->begun_ns))
+    if (!watched_file_is(op->fs, i) || !i->linked || !i->value)
+        return false;
+    if (!op_pid(op)) /* its retry could not be recognized */
+        return false;
+    if (open_retries_is_used(retries, ino_key(i), op_pid(op), i->id, op->begun_ns))
         return false;
     c = (struct watched_case){.is_exec = is_exec,
                               .has_writers = !TAILQ_EMPTY(&i->writers),
@@ -25,6 +28,13 @@ bool watched_file_diverts(struct op *op, bool is_exec)
                               .is_busy = i->changed_before_ns && now - i->changed_before_ns < CALM_NS};
     op->has_added_retry = sharing_needs_private_inode(&c) && open_retries_divert(retries, ino_key(i), op_pid(op), i->id, now);
     return op->has_added_retry;
+}
+
+static bool can_have_private_copy(const struct ino *i)
+{
+    bool has_content = i->mod_rev && i->value;
+
+    return i->linked && has_content && !attr_is_link(i);
 }
 
 struct ino *watched_file_look_up(struct op *op, struct ino *i)
@@ -40,8 +50,9 @@ struct ino *watched_file_look_up(struct op *op, struct ino *i)
         i->pin->looked_up_ns = loop_now_ns(fs->loop);
     TAILQ_FOREACH (fh, &i->readers, link)
         fh->pages.has_looked_up |= fh->pid == op_pid(op);
-    if (op->is_counted || !i->linked || !i->mod_rev || !i->value || attr_is_link(i) ||
-        !open_retries_is_diverted(&fs->ops->retries, ino_key(i), op_pid(op), loop_now_ns(fs->loop)))
+    if (op->is_counted || !can_have_private_copy(i))
+        return i;
+    if (!open_retries_is_diverted(&fs->ops->retries, ino_key(i), op_pid(op), loop_now_ns(fs->loop)))
         return i;
     op_set_ino(op, ino_new_private(&fs->table, i));
     attr_inherit(op->ino, i);
@@ -50,13 +61,18 @@ struct ino *watched_file_look_up(struct op *op, struct ino *i)
 
 /* ---- the pin ---- */
 
+static bool can_pin(const struct fs *fs, const struct ino *i)
+{
+    return watched_file_is(fs, i) && i->linked && TAILQ_EMPTY(&i->writers);
+}
+
 void watched_file_open(struct fs *fs, struct fh *fh)
 {
     struct ino *i = fh->ino;
 
     if (i->pin && i->pin->rev != fh->rev)
         page_pin_drop(&i->pin); /* this reader could not be diverted */
-    if (i->pin || !watched_file_is(fs, i) || !i->linked || !fh->value || !TAILQ_EMPTY(&i->writers))
+    if (i->pin || !fh->value || !can_pin(fs, i))
         return;
     i->pin = mem_zero(sizeof *i->pin);
     page_pin_move(i->pin, fh->value, fh->rev);
@@ -88,13 +104,18 @@ static bool is_new(const struct op *op, const struct fh *fh)
     return loop_now_ns(op->fs->loop) - fh->opened_ns < FRESH_NS;
 }
 
+static bool may_use_pages(const struct op *op, const struct fh *fh)
+{
+    return fh->pages.has_read_pages || !fh->begun || is_new(op, fh);
+}
+
 /* A reader that has been told of a newer revision expects that one. A reader that uses read(2) needs no pin. */
 static bool is_needed_by_others(const struct op *op)
 {
     const struct fh *fh;
 
     TAILQ_FOREACH (fh, &op->ino->readers, link)
-        if (fh->pid != op_pid(op) && !fh->told_newer && (fh->pages.has_read_pages || !fh->begun || is_new(op, fh)))
+        if (fh->pid != op_pid(op) && !fh->told_newer && may_use_pages(op, fh))
             return true;
     return false;
 }
@@ -154,6 +175,18 @@ static bool must_store_modes(const struct op *op, const struct stat *attr)
     return i->pin->looked_up_ns < i->modes_changed_ns && op->begun_ns - i->modes_changed_ns > FRESH_NS;
 }
 
+/* `reader` is the calling thread's handle, or NULL. A reader that uses only read(2) leaves the pin to those that need it. */
+static bool caller_moves_pin(const struct op *op, const struct fh *reader)
+{
+    if (op->fh)
+        return true;
+    if (!reader)
+        return false;
+    if (!reader->begun || reader->pages.has_read_pages)
+        return true;
+    return !is_needed_by_others(op);
+}
+
 bool watched_file_keeps_pin(struct op *op, const struct stat *attr)
 {
     struct ino *i = op->ino;
@@ -167,7 +200,7 @@ bool watched_file_keeps_pin(struct op *op, const struct stat *attr)
         i->pin->attr = *attr;
         return false;
     }
-    if (!op->fh && (!fh || (fh->begun && !fh->pages.has_read_pages && is_needed_by_others(op))) && !must_store_modes(op, attr)) {
+    if (!caller_moves_pin(op, fh) && !must_store_modes(op, attr)) {
         tell_attr_now(&op->fs->teller, i); /* the kernel passes an overtaken reply to its caller, but does not store it */
         return true;
     }
@@ -180,9 +213,14 @@ bool watched_file_keeps_pin(struct op *op, const struct stat *attr)
     return false;
 }
 
+static bool restarts_with_newer_pin(const struct fh *fh, uint64_t offset)
+{
+    return !offset && fh->told_newer && fh->ino->pin->rev > fh->rev;
+}
+
 void watched_file_read_pages(struct fh *fh, uint64_t offset)
 {
-    if (!fh->begun || (!offset && fh->told_newer && fh->ino->pin->rev > fh->rev)) {
+    if (!fh->begun || restarts_with_newer_pin(fh, offset)) {
         fh_set_value(fh, fh->ino->pin->value, fh->ino->pin->rev);
         fh->told_newer = false;
     }

@@ -19,7 +19,9 @@ static bool is_current(const struct op *op)
 {
     const struct fs *fs = op->fs;
 
-    return fs_watch_rev(fs) >= op->rev - 1 || watch_is_at(fs, op->rev - 1) || fs->cache->is_dropped || op->predates_restore;
+    if (fs_watch_rev(fs) >= op->rev - 1 || watch_is_at(fs, op->rev - 1))
+        return true;
+    return fs->cache->is_dropped || op->predates_restore;
 }
 
 static void flush_notices(struct fs *fs)
@@ -34,8 +36,9 @@ static void flush_notices(struct fs *fs)
 
 bool won_name_hides(const struct fs *fs, const struct ino *i)
 {
-    return i->kind == INO_FILE && i->removed && !ino_is_open(i) && i->notice && i->notice >= fs->cache->won_first &&
-           i->notice <= fs->cache->won_last;
+    if (i->kind != INO_FILE || !i->removed || ino_is_open(i))
+        return false;
+    return i->notice && i->notice >= fs->cache->won_first && i->notice <= fs->cache->won_last;
 }
 
 static void check(struct op *op)

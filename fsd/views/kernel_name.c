@@ -10,7 +10,9 @@
 
 static bool is_other_in_use(const struct ino *other, const struct ino *i)
 {
-    return other && other != i && (other->lookups || other->holds);
+    if (!other || other == i)
+        return false;
+    return other->lookups || other->holds;
 }
 
 /* Returns whether the name may lead to another file or directory by now, such as one that is not committed yet. */

@@ -149,7 +149,9 @@ static void on_ids(struct op *op, enum status st, struct slice response)
 /* Any store user can write a name key. The kernel fails a whole listing that contains an invalid name. */
 static bool is_file_name(struct slice name)
 {
-    return name.len && name.len <= NAME_BYTES_MAX && !memchr(name.data, '/', name.len) && !memchr(name.data, 0, name.len);
+    if (!name.len || name.len > NAME_BYTES_MAX)
+        return false;
+    return !memchr(name.data, '/', name.len) && !memchr(name.data, 0, name.len);
 }
 
 static void on_names(struct op *op, enum status st, struct slice response)

@@ -213,6 +213,11 @@ static void on_renewal(void *arg)
         store_call(f->fs, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), ignore_response, f->fs);
 }
 
+static bool is_same_lease(const struct lease_file *f, const struct lease_op *s)
+{
+    return f->id == s->id || (s->name_rev && f->name_rev == s->name_rev);
+}
+
 /* Returns whether the lease has other holders on this mount. If so, makes them responsible for revoking it. */
 static bool hand_over_to_holders(struct fs *fs, const struct lease_op *s)
 {
@@ -220,7 +225,7 @@ static bool hand_over_to_holders(struct fs *fs, const struct lease_op *s)
     bool is_held = false;
 
     LIST_FOREACH (f, fs->lease_holds, link)
-        if (f->is_holder && (f->id == s->id || (s->name_rev && f->name_rev == s->name_rev)))
+        if (f->is_holder && is_same_lease(f, s))
             is_held = f->must_revoke = true;
     return is_held;
 }
@@ -231,9 +236,10 @@ static void end_unless_session(struct op *op);
 static void on_held_revoked(struct op *op, enum status st, struct slice response)
 {
     int error = lease_error(st);
+    bool is_unavailable = error == ETIMEDOUT || error == EHOSTUNREACH || error == EAGAIN;
 
     (void)response;
-    if (st != ST_CANCELED && (error == ETIMEDOUT || error == EHOSTUNREACH || error == EAGAIN))
+    if (st != ST_CANCELED && is_unavailable)
         op_try_again(op, end_unless_session);
     else
         op_end(op);
@@ -289,7 +295,11 @@ static void end_held(const struct lease_file *f, const struct ino *i)
 /* The mount cannot see holders on other nodes, so a brief open ends a lease only if the opener evidently meant to hold it. */
 static bool ends_lease(const struct lease_file *f)
 {
-    return f->must_revoke || (f->is_holder && (f->is_deliberate || loop_now_ns(f->fs->loop) - f->opened_ns >= BRIEF_OPEN_NS));
+    if (f->must_revoke)
+        return true;
+    if (!f->is_holder)
+        return false;
+    return f->is_deliberate || loop_now_ns(f->fs->loop) - f->opened_ns >= BRIEF_OPEN_NS;
 }
 
 void lease_note_attach(struct fs *fs, int64_t id, uid_t uid)

@@ -75,7 +75,9 @@ bool lease_owner_admits(const struct fs *fs, const struct lease_owner *owner, ui
 {
     if (uid == 0)
         return true;
-    return owner->has_local_user ? uid == owner->uid : uid == getuid() || uid == fs->options.uid;
+    if (owner->has_local_user)
+        return uid == owner->uid;
+    return uid == getuid() || uid == fs->options.uid;
 }
 
 /* A mount that does not know its store user or that user's roles leaves the decision to the store. */

@@ -422,6 +422,15 @@ static void status_list(struct op *op, struct virtual_dir *d)
     virtual_dir_reply(op, d);
 }
 
+static bool replies_without_store(const struct status_query *t)
+{
+    if (!t->file->reports_failures)
+        return false;
+    if (!grpc_channel_is_connected(t->fs->channel))
+        return true;
+    return offline_cache_is_serving(t->fs) && t->file->needs != NEED_REPORT;
+}
+
 static void status_open(struct op *op, const struct fuse_file_info *fi)
 {
     struct status_query *t;
@@ -443,8 +452,7 @@ static void status_open(struct op *op, const struct fuse_file_info *fi)
     if (t->file->needs == NEED_REPORT) /* the member may wait for a silent peer for longer than -o timeout */
         op->deadline_ns = loop_now_ns(op->fs->loop) + REPORT_WAIT_NS_MAX + POLL_TIMEOUT_NS;
     op->on_end = free_query;
-    if (t->file->reports_failures &&
-        (!grpc_channel_is_connected(op->fs->channel) || (offline_cache_is_serving(op->fs) && t->file->needs != NEED_REPORT)))
+    if (replies_without_store(t))
         reply(op);
     else
         send_next(op);

@@ -20,11 +20,18 @@ static const char *member_error(const Etcdserverpb__StatusResponse *status)
     return other;
 }
 
+static bool is_learner(const struct health_facts *f)
+{
+    if (f->request == ST_NOT_FOR_LEARNER || f->login == ST_NOT_FOR_LEARNER)
+        return true;
+    return f->status && f->status->islearner && !f->status->isreplica;
+}
+
 static const char *failure_cause(const struct health_facts *f)
 {
     int error = status_errno(f->request);
 
-    if (f->request == ST_NOT_FOR_LEARNER || f->login == ST_NOT_FOR_LEARNER || (f->status && f->status->islearner && !f->status->isreplica))
+    if (is_learner(f))
         return "learner";
     if (f->is_login_refused)
         return "not authenticated";
@@ -43,11 +50,13 @@ static const char *failure_cause(const struct health_facts *f)
 
 static const char *cause(const struct health_facts *f)
 {
+    bool is_all_denied = f->request == ST_PERMISSION_DENIED && !f->status && !f->is_user_found;
+
     if (f->request != ST_OK && f->request != ST_PERMISSION_DENIED)
         return failure_cause(f);
     if (f->is_user_unknown)
         return "unknown user";
-    if (f->has_no_permission || (f->request == ST_PERMISSION_DENIED && !f->status && !f->is_user_found))
+    if (f->has_no_permission || is_all_denied)
         return "permission denied";
     if (member_error(f->status))
         return member_error(f->status);

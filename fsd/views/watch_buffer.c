@@ -9,8 +9,8 @@ void watch_buffer_escape(struct slice path, struct buf *out)
 {
     for (size_t i = 0, len; i < path.len; i += len) {
         uint8_t b = path.data[i];
-        bool at_end = i == 0 || i + 1 == path.len;
-        if (escape_classify(slice_behind(path, i), &len) == CHAR_CONTROL || b == '\\' || (b == ' ' && at_end))
+        bool is_outer_space = b == ' ' && (i == 0 || i + 1 == path.len);
+        if (escape_classify(slice_behind(path, i), &len) == CHAR_CONTROL || b == '\\' || is_outer_space)
             for (size_t k = i; k < i + len; k++)
                 buf_printf(out, "\\0%03o", path.data[k]);
         else

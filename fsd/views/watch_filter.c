@@ -169,9 +169,16 @@ static void run_waiting(void *arg)
 
 /* ---- filters ---- */
 
+static bool can_advance(const struct watch_filter *w)
+{
+    if (w->op || w->is_waiting)
+        return false;
+    return w->conf.input->readable && buf_len(&w->output.lines) < WATCH_BUFFER_BYTES_MAX;
+}
+
 int watch_filter_run(struct watch_filter *w)
 {
-    while (!w->op && !w->is_waiting && w->conf.input->readable && buf_len(&w->output.lines) < WATCH_BUFFER_BYTES_MAX) {
+    while (can_advance(w)) {
         struct mode_query q = next_query(w);
         struct slice directory;
         if (w->error || w->verdict != VERDICT_OPEN || first_event(w, &directory).is_too_deep)
