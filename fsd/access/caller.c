@@ -45,7 +45,8 @@ void caller_read_user(fuse_req_t req, struct local_user *ret_user)
 bool caller_may_open(struct op *op, struct ino *file, int flags)
 {
     int access = flags & O_ACCMODE;
-    unsigned rights = (access != O_RDONLY || flags & O_TRUNC ? W_OK : 0u) | (access != O_WRONLY ? R_OK : 0u);
+    bool writes = access != O_RDONLY || flags & O_TRUNC, reads = access != O_WRONLY;
+    unsigned rights = (writes ? W_OK : 0u) | (reads ? R_OK : 0u);
     CLEANUP(local_user_fini) struct local_user user = {0};
     struct stat attr;
 

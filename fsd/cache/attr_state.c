@@ -82,7 +82,9 @@ bool attr_is_link(const struct ino *i)
 {
     if (i->view->files_are_links)
         return i->kind == INO_FILE;
-    return i->lookups ? i->told_link : i->kind == INO_FILE && attr_belong(i) && S_ISLNK(i->attributes.mode);
+    if (i->lookups) /* the type cannot change while the kernel knows the inode */
+        return i->told_link;
+    return i->kind == INO_FILE && attr_belong(i) && S_ISLNK(i->attributes.mode);
 }
 
 bool attr_was_link(const struct ino *i, const Mvccpb__KeyValue *kv)
@@ -99,6 +101,11 @@ static void await_in_plain_view(struct fs *fs, const struct ino *i)
         torn_await_attributes(plain, plain->mod_rev);
 }
 
+static bool shows_other_type(const struct ino *i, const struct attributes *a, const struct attributes_file *f, int64_t rev)
+{
+    return rev >= i->attributes_rev && attributes_are_of_link(a, f) != attr_is_link(i);
+}
+
 /* A link that is renamed over a file, or the reverse, keeps the target's create revision, so the types have to be compared. */
 struct ino *attr_take_file(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *file, const Mvccpb__KeyValue *kv, int64_t rev)
 {
@@ -110,7 +117,7 @@ struct ino *attr_take_file(struct fs *fs, struct ino *i, const Mvccpb__KeyValue 
         state_identify(fs, ino_key(i), file_identity_of(file, &a), rev);
     if (i->removed)
         i = ino_get(&fs->table, i->view, INO_FILE, ino_key(i));
-    else if (i->lookups && i->linked && rev >= i->attributes_rev && attributes_are_of_link(&a, &f) != attr_is_link(i))
+    else if (i->lookups && i->linked && shows_other_type(i, &a, &f, rev))
         i = state_replace(fs, i);
     i = state_take(fs, i, file, true, rev);
     if (file->mod_revision < i->mod_rev && rev >= i->mod_rev) /* the offline cache can be older than its response says */
@@ -198,7 +205,9 @@ static void take_stamp(struct fs *fs, const Mvccpb__KeyValue *stamp, struct slic
             state_directory_replaced(fs, dir);
             continue;
         }
-        if (!dir || dir->mod_rev > stamp->mod_revision || (dir->mod_rev == stamp->mod_revision && dir->mod_time_ns == ns))
+        if (!dir || dir->mod_rev > stamp->mod_revision)
+            continue;
+        if (dir->mod_rev == stamp->mod_revision && dir->mod_time_ns == ns)
             continue;
         set_dir_time(dir, stamp->mod_revision, ns);
         tell_attr(&fs->teller, dir);
@@ -406,6 +415,7 @@ static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
     struct attributes a = {0};
     struct file_identity identity;
     bool was_known = i->attributes_known;
+    bool has_same_create_rev;
 
     if (i->attributes_rev >= e->kv->mod_revision || i->content_due_rev > e->kv->mod_revision)
         return;
@@ -415,7 +425,8 @@ static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
     if (i->kind == INO_FILE && ((a.mode & S_IFMT) == S_IFLNK) != attr_is_link(i))
         state_name_changed(fs, ino_key(i)); /* listings include the file type */
     identity = (struct file_identity){a.create_rev, a.file_id};
-    if (i->kind == INO_FILE && a.rev && a.create_rev == i->create_rev && ino_is_other_file(i, identity)) {
+    has_same_create_rev = a.rev && a.create_rev == i->create_rev;
+    if (i->kind == INO_FILE && has_same_create_rev && ino_is_other_file(i, identity)) {
         state_identify(fs, ino_key(i), identity, a.rev);
         return;
     }
@@ -572,7 +583,9 @@ static const struct attributes no_attributes;
 
 uid_t attr_uid(const struct fs *fs, const struct attributes *stored)
 {
-    return stored && stored->set & ATTRIBUTE_UID && !fs->options.one_uid ? stored->uid : fs->options.uid;
+    if (!stored || fs->options.one_uid)
+        return fs->options.uid;
+    return stored->set & ATTRIBUTE_UID ? stored->uid : fs->options.uid;
 }
 
 void attr_fill_owner(const struct fs *fs, const struct ino *i, const struct attributes *stored, struct stat *ret_attr)
@@ -589,9 +602,10 @@ void attr_fill_owner(const struct fs *fs, const struct ino *i, const struct attr
 static bool has_reader_that_asks(const struct ino *i)
 {
     const struct fh *fh;
+    bool is_size_unsettled = i->is_shrinking || i->kernel_size.most > i->size;
 
     TAILQ_FOREACH (fh, &i->readers, link)
-        if (!fh->cached || !fh->pages.is_trusted || i->is_shrinking || i->kernel_size.most > i->size)
+        if (!fh->cached || !fh->pages.is_trusted || is_size_unsettled)
             return true;
     return false;
 }
@@ -605,7 +619,9 @@ double state_attr_timeout(struct fs *fs, struct ino *i)
         return i->attributes_known && !attr_awaited_ns(fs, i) ? fs_entry_timeout(fs, i) : 0;
     if (torn_is(fs, i))
         return 0;
-    return i->known && i->attributes_known && state_is_invalidated(fs, i) && !is_written && !has_reader_that_asks(i) ? CACHE_S : 0;
+    if (!i->known || !i->attributes_known || !state_is_invalidated(fs, i))
+        return 0;
+    return is_written || has_reader_that_asks(i) ? 0 : CACHE_S;
 }
 
 /* A generated file has its content only while it is open. Size 0 would then end a sendfile(2) without a request. */
@@ -656,6 +672,14 @@ static int64_t change_time_ns(const struct ino *i, const struct attributes *stor
     return stored->time_ns > mod_ns && !is_wrong ? stored->time_ns : mod_ns;
 }
 
+/* An mtime that was set explicitly holds until the next write, committed or not. f is the open file, or NULL. */
+static bool keeps_stored_mtime(const struct ino *i, const struct attributes *stored, const struct file *f)
+{
+    if (!(stored->set & ATTRIBUTE_MTIME) || stored->mtime_rev < i->mod_rev)
+        return false;
+    return !f || !file_differs(f);
+}
+
 void state_fill_newest_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
 {
     const struct attributes *stored = attr_belong(i) ? &i->attributes : &no_attributes;
@@ -675,7 +699,7 @@ void state_fill_newest_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
     a.st_mtim = time_of(ns);
     a.st_ctim = time_of(change_time_ns(i, stored, ns));
     a.st_atim = time_of(i->create_time_ns ? i->create_time_ns : ns); /* reading and writing do not change it */
-    if (stored->set & ATTRIBUTE_MTIME && stored->mtime_rev >= i->mod_rev && !awaited_ns && !(f && file_differs(f)))
+    if (!awaited_ns && keeps_stored_mtime(i, stored, f))
         a.st_mtim = stored->mtime;
     if (stored->set & ATTRIBUTE_ATIME)
         a.st_atim = stored->atime;

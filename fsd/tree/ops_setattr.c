@@ -75,9 +75,11 @@ static bool may_change(const struct op *op, uid_t owner, const struct attributes
         return true;
     if (more > 0)
         credentials.group_count += (size_t)(more < GROUPS_MAX ? more : GROUPS_MAX);
-    return attributes_may_change(&credentials, owner, c) ||
-           (op->fs->options.kernel_checks &&
-            process_has_capability(caller->pid, c->set & (ATTRIBUTE_UID | ATTRIBUTE_GID) ? CAP_CHOWN : CAP_FOWNER, owner));
+    if (attributes_may_change(&credentials, owner, c))
+        return true;
+    if (!op->fs->options.kernel_checks)
+        return false;
+    return process_has_capability(caller->pid, c->set & (ATTRIBUTE_UID | ATTRIBUTE_GID) ? CAP_CHOWN : CAP_FOWNER, owner);
 }
 
 /* Returns whether the stored or default mode equals `mode`, ignoring the mount options. */
@@ -129,7 +131,9 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
     /* Reject what the store or this mount cannot represent, instead of ignoring it. */
     if (*set & ATTRIBUTE_MODE && c->mode & (S_ISUID | S_ISGID | o->never))
         return EPERM;
-    if ((*set & ATTRIBUTE_UID && o->one_uid && c->uid != o->uid) || (*set & ATTRIBUTE_GID && o->one_gid && c->gid != o->gid))
+    if (*set & ATTRIBUTE_UID && o->one_uid && c->uid != o->uid)
+        return EPERM;
+    if (*set & ATTRIBUTE_GID && o->one_gid && c->gid != o->gid)
         return EPERM;
     if (*set && !may_change(op, now.st_uid, &s->change))
         return EPERM;
@@ -226,8 +230,9 @@ static void on_written(struct op *op, enum status st, struct slice response)
 {
     const struct attributes_change *c = &state_of(op)->change;
     Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
+    bool is_idempotent = !c->flags && !c->remove;
 
-    if (!r && st == ST_TIMEOUT_CONNECTION && !c->flags && !c->remove) {
+    if (!r && st == ST_TIMEOUT_CONNECTION && is_idempotent) {
         read_state(op);
         return;
     }
@@ -276,6 +281,12 @@ static bool take_file(struct op *op, const Mvccpb__KeyValue *kv)
 
 static void set_in_memory(struct op *op, struct file *pending);
 
+/* A caller that has the file open may mean its descriptor, and not the file that has the name now. */
+static bool may_go_by_name(struct op *op)
+{
+    return op->ino->kind == INO_FILE && !state_of(op)->is_by_name && !handle_of_caller(op);
+}
+
 /* The inode's file or directory no longer has its name. */
 static void set_on_lost(struct op *op)
 {
@@ -287,8 +298,7 @@ static void set_on_lost(struct op *op)
 
     if (i->kind == INO_FILE && ino_is_open(i) && !(s->change.set & ~(unsigned)TIMES)) {
         set_in_memory(op, NULL); /* as touch(1) does to a replaced file on a disk */
-    } else if (i->kind == INO_FILE && !s->is_by_name && !handle_of_caller(op) &&
-               estale_attempt(earlier, i->id, op_pid(op)) == ATTEMPT_OTHER_INODE) {
+    } else if (may_go_by_name(op) && estale_attempt(earlier, i->id, op_pid(op)) == ATTEMPT_OTHER_INODE) {
         open_retries_remove(retries, op_pid(op));
         s->is_by_name = true;
         read_state(op);
@@ -398,13 +408,18 @@ static bool is_now(const struct timespec *t)
     return t->tv_nsec == UTIME_NOW;
 }
 
+static bool is_touch(const struct attributes_change *c)
+{
+    return !(c->set & ~(unsigned)TIMES) && is_now(&c->mtime) && is_now(&c->atime);
+}
+
 /* Returns whether this is a touch(1) whose time a pending or very recent commit sets anyway. */
 static bool is_redundant_touch(const struct op *op, const struct file *f)
 {
     const struct attributes_change *c = &state_of(op)->change;
     const struct fh *fh;
 
-    if (!f || f->held_change.set || c->set & ~(unsigned)TIMES || !is_now(&c->mtime) || !is_now(&c->atime))
+    if (!f || f->held_change.set || !is_touch(c))
         return false;
     TAILQ_FOREACH (fh, &f->handles, link)
         if (fh->made && loop_now_ns(op->fs->loop) - fh->opened_ns < JUST_CREATED_NS)
@@ -419,8 +434,11 @@ static bool exposes_old_content(struct op *op, const struct file *f)
     struct stat now;
 
     state_fill_attr(op->fs, op->ino, &now);
-    return file_differs(f) &&
-           (c->set & (ATTRIBUTE_UID | ATTRIBUTE_GID) || (c->set & ATTRIBUTE_MODE && c->mode & ~now.st_mode & (S_IRGRP | S_IROTH)));
+    if (!file_differs(f))
+        return false;
+    if (c->set & (ATTRIBUTE_UID | ATTRIBUTE_GID))
+        return true;
+    return c->set & ATTRIBUTE_MODE && c->mode & ~now.st_mode & (S_IRGRP | S_IROTH);
 }
 
 static void set_on_staged(struct op *op, struct file *f)
@@ -433,6 +451,13 @@ static void set_on_staged(struct op *op, struct file *f)
     publish(op, state_of(op)->done);
 }
 
+static bool must_commit_first(struct op *op, const struct file *f)
+{
+    if (state_of(op)->change.set & TIMES) /* a later commit would replace the mtime */
+        return true;
+    return file_needs_commit(f) || exposes_old_content(op, f);
+}
+
 static void set_on_file(struct op *op)
 {
     const struct setattr_state *s = state_of(op);
@@ -441,6 +466,7 @@ static void set_on_file(struct op *op)
     bool has_name = i->linked || i->heir, pending = file_is_pending(f), is_redundant = is_redundant_touch(op, f);
     bool is_removed_here = file_is_removed(i->file);
     struct fh *fh;
+    bool joins_first_commit = pending && !f->asked && !(s->change.set & TIMES);
 
     if (f && s->change.set & MODES)
         TAILQ_FOREACH (fh, &f->handles, link)
@@ -453,7 +479,7 @@ static void set_on_file(struct op *op)
         set_on_staged(op, f);
         return;
     }
-    if (!has_name || (pending && !f->asked && !(s->change.set & TIMES))) {
+    if (!has_name || joins_first_commit) {
         set_in_memory(op, has_name ? f : NULL);
         return;
     }
@@ -464,7 +490,7 @@ static void set_on_file(struct op *op)
     op_set_file(op, f);
     if (is_redundant)
         publish(op, s->done); /* touch(1) must learn whether the file was created */
-    else if (f && (s->change.set & TIMES || file_needs_commit(f) || exposes_old_content(op, f)))
+    else if (f && must_commit_first(op, f))
         publish(op, on_committed);
     else
         op_take_file_turn(op, begin);
@@ -475,20 +501,32 @@ static bool is_same_time(const struct timespec *a, const struct timespec *b)
     return a->tv_sec == b->tv_sec && a->tv_nsec == b->tv_nsec;
 }
 
+static bool repeats_extended_attribute(struct op *op, const struct attributes_change *c)
+{
+    struct slice value;
+
+    if (c->remove || c->flags & XATTR_CREATE)
+        return false;
+    if (!attributes_extended(blob_slice(op->ino->attributes.bytes), c->name, &op->fs->arena, &value))
+        return false;
+    return slice_equal(value, c->value);
+}
+
 /* Returns whether the change only repeats stored times or a stored extended attribute. */
 static bool changes_nothing(struct op *op)
 {
     const struct attributes_change *c = &state_of(op)->change;
     const struct attributes *a = &op->ino->attributes;
     const struct file *f = open_file_of(op->fs, op->ino);
-    struct slice value;
 
-    if (!op->ino->attributes_known || !attr_belong(op->ino) || op_with_turn(op->fs, ino_key(op->ino)) ||
-        (f && (file_differs(f) || file_needs_commit(f))))
+    if (!op->ino->attributes_known || !attr_belong(op->ino))
+        return false;
+    if (op_with_turn(op->fs, ino_key(op->ino)))
+        return false;
+    if (f && (file_differs(f) || file_needs_commit(f)))
         return false;
     if (c->set == ATTRIBUTE_EXTENDED)
-        return !c->remove && !(c->flags & XATTR_CREATE) && attributes_extended(blob_slice(a->bytes), c->name, &op->fs->arena, &value) &&
-               slice_equal(value, c->value);
+        return repeats_extended_attribute(op, c);
     if (c->set & ~(a->set & TIMES) || (c->set & ATTRIBUTE_ATIME && !is_same_time(&c->atime, &a->atime)))
         return false;
     return !(c->set & ATTRIBUTE_MTIME) || (a->mtime_rev >= op->ino->mod_rev && is_same_time(&c->mtime, &a->mtime));
