@@ -124,17 +124,26 @@ bool mvcc_is_trimmed(const struct mvcc *s)
     return !s->gc.is_trimming && s->gc.seen_from >= s->compact_revision;
 }
 
+static bool is_in_memory(const struct mvcc *s, int64_t main)
+{
+    if (!s->memtable)
+        return false;
+    return main >= memtable_first_main(s->frozen ? s->frozen : s->memtable);
+}
+
 void store_forget(void *store, int64_t main, int64_t sub)
 {
     struct mvcc *s = store;
-    struct segment *seg =
-        s->memtable && main >= memtable_first_main(s->frozen ? s->frozen : s->memtable) ? NULL : segment_set_find(&s->segments, main);
+    struct segment *seg = is_in_memory(s, main) ? NULL : segment_set_find(&s->segments, main);
 
-    if (seg)
-        segment_get_garbage(seg)->is_stuck = false; /* this may be the record that could not be read */
-    if (seg && s->reader.damaged && main == s->reader.damaged_main && sub == s->reader.damaged_sub)
+    if (!seg) {
+        dead_set_add(&s->gc.dead, main, sub);
+        return;
+    }
+    segment_get_garbage(seg)->is_stuck = false; /* this may be the record that could not be read */
+    if (s->reader.damaged && main == s->reader.damaged_main && sub == s->reader.damaged_sub)
         segment_get_garbage(seg)->is_flawed = true;
-    dead_set_add(seg ? &segment_get_garbage(seg)->dead : &s->gc.dead, main, sub);
+    dead_set_add(&segment_get_garbage(seg)->dead, main, sub);
 }
 
 void store_forget_version(void *store, int64_t main, int64_t sub)

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/cleanup.h"
 #include "common/limits.h"
@@ -88,9 +89,9 @@ bool record_filter_keeps(struct record_filter *x, const uint8_t *record)
 enum status record_filter_materialize(const struct record_filter *x, uint8_t **record, delta_find_fn find_fn, void *arg, struct buf *out)
 {
     struct delta p;
+    bool loses_base = x->dead.count && delta_decode(*record, &p) && dead_set_has(&x->dead, p.before.main, p.before.sub);
 
-    if (!x->dead.count || !delta_decode(*record, &p) || !dead_set_has(&x->dead, p.before.main, p.before.sub) ||
-        PLANTED(patched_without_base))
+    if (!loses_base || PLANTED(patched_without_base))
         return ST_OK;
     RETURN_IF_ERROR(delta_materialize(*record, find_fn, arg, out));
     *record = out->data + out->start;
@@ -144,8 +145,9 @@ uint64_t mvcc_dead_bytes(const struct mvcc *s)
 /* Formats 1 and 2 cannot record delta chains. A packed segment that may be part of one stays until format 4 is allowed. */
 static bool must_stay(const struct mvcc *s, size_t at)
 {
-    return s->segments.list[at] == s->checkpoint ||
-           (!store_chains_deltas(s) && segment_get_garbage(s->segments.list[at])->has_deltas && mvcc_has_parts(s));
+    if (s->segments.list[at] == s->checkpoint)
+        return true;
+    return !store_chains_deltas(s) && segment_get_garbage(s->segments.list[at])->has_deltas && mvcc_has_parts(s);
 }
 
 /* Returns how many dead records a rewrite would drop, which excludes tombstones that must still be kept. */
@@ -191,16 +193,20 @@ uint64_t mvcc_reclaimable_bytes(const struct mvcc *s)
  */
 static size_t run_length(const struct mvcc *s, size_t at, bool dead_only)
 {
-    uint64_t files = 0, bytes = 0,
-             bytes_max =
-                 s->gc.room_bytes / FREE_SPACE_DIVISOR < REWRITE_BYTES_MAX ? s->gc.room_bytes / FREE_SPACE_DIVISOR : REWRITE_BYTES_MAX;
+    uint64_t files = 0, bytes = 0;
+    uint64_t bytes_max = MIN(s->gc.room_bytes / FREE_SPACE_DIVISOR, REWRITE_BYTES_MAX);
     size_t i = at;
 
     for (; i < s->segments.count && !must_stay(s, i); i++) {
         bytes += alive_bytes(s->segments.list[i]);
         files += segment_file_size(s->segments.list[i]);
-        if (bytes > s->gc.room_bytes || (i > at && (bytes > bytes_max || files > REWRITE_FILES_BYTES_MAX)) ||
-            segment_get_garbage(s->segments.list[i])->is_stuck || (dead_only && !is_mostly_dead(s, i)))
+        if (bytes > s->gc.room_bytes)
+            break;
+        if (i > at && (bytes > bytes_max || files > REWRITE_FILES_BYTES_MAX))
+            break;
+        if (segment_get_garbage(s->segments.list[i])->is_stuck)
+            break;
+        if (dead_only && !is_mostly_dead(s, i))
             break;
     }
     return i - at;
@@ -294,8 +300,11 @@ static size_t choose(const struct mvcc *s, size_t *ret_at)
  */
 static bool is_sealed(const struct mvcc *s)
 {
-    return s->checkpoint &&
-           ((s->gc.seen_from < segment_meta(s->checkpoint)->next_rev && s->base < s->gc.sealed_compact) || PLANTED(successor_not_sealed));
+    if (!s->checkpoint)
+        return false;
+    if (s->gc.seen_from < segment_meta(s->checkpoint)->next_rev && s->base < s->gc.sealed_compact)
+        return true;
+    return PLANTED(successor_not_sealed);
 }
 
 struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
@@ -303,7 +312,9 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
     struct mvcc_rewrite *r;
     size_t at, count;
 
-    if (s->gc.rewrite || s->gc.is_trimming || (s->base && !is_sealed(s)))
+    if (s->gc.rewrite || s->gc.is_trimming)
+        return NULL;
+    if (s->base && !is_sealed(s))
         return NULL;
     count = s->base ? choose(s, &at) : choose_uncompacted(s, &at);
     if (!count)
@@ -340,8 +351,11 @@ bool mvcc_rewrite_awaits_seal(const struct mvcc *s)
 
     if (s->gc.is_trimming || !s->base || is_sealed(s))
         return false;
-    return is_worth_rewriting(s, s->gc.dead.count, memtable_count(s->memtable)) || choose(s, &at) ||
-           (s->segments.count && is_mostly_dead(s, s->segments.count - 1));
+    if (is_worth_rewriting(s, s->gc.dead.count, memtable_count(s->memtable)))
+        return true;
+    if (choose(s, &at))
+        return true;
+    return s->segments.count && is_mostly_dead(s, s->segments.count - 1);
 }
 
 struct base_lookup {

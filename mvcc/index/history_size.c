@@ -2,6 +2,7 @@
 #include "mvcc/index/history_size.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #define FILL_PARTS 64u  /* a bucket takes more revisions until it has this fraction of the total */
 #define MERGE_PARTS 16u /* two buckets are merged if they have at most this fraction, which most pairs do */
@@ -53,7 +54,7 @@ unsigned size_class_of(uint64_t bytes)
         return bytes != 0;
     exponent = 61 - (unsigned)__builtin_clzll(bytes - 1);
     size_class = 4 * exponent + (unsigned)((bytes - 1) >> exponent) - 3;
-    return size_class < SIZE_CLASS_MAX ? size_class : SIZE_CLASS_MAX;
+    return MIN(size_class, SIZE_CLASS_MAX);
 }
 
 uint64_t size_class_bytes(unsigned size_class)

@@ -131,7 +131,9 @@ static void descend(const struct index *x, struct slice key, enum search_mode mo
 /* Verifies a slot that was found without comparing prefixes: the key must have the leaf's prefix and must not belong to another leaf. */
 static bool is_right_slot(const struct leaf *l, unsigned at, struct slice key)
 {
-    return at && (at < l->count || !l->next) && !compare_prefix(key, l->keys[at - 1], l->skip);
+    bool is_inside_leaf = at && (at < l->count || !l->next);
+
+    return is_inside_leaf && !compare_prefix(key, l->keys[at - 1], l->skip);
 }
 
 unsigned index_locate(const struct index *x, struct slice key, struct path *ret_path, bool *ret_equal)

@@ -295,13 +295,20 @@ struct trim {
     void *arg;
 };
 
+static bool stays_readable(const struct walk *w, const struct trim *f)
+{
+    if (w->at.main > f->base)
+        return true;
+    return !f->is_superseded && !w->at.tombstone;
+}
+
 /* Reports the unreadable versions to f->fn. Returns how many bytes they take at the start of the list. */
 static size_t cut(struct walk w, struct trim *f)
 {
     struct walk hidden = w;
     size_t len;
 
-    while (step(&w) && (w.at.main > f->base || (!f->is_superseded && !w.at.tombstone))) {
+    while (step(&w) && stays_readable(&w, f)) {
         f->is_superseded = f->is_superseded || w.at.main <= f->seen_from;
         hidden = w;
     }
@@ -376,7 +383,11 @@ void version_list_free(struct version_list *h)
 size_t version_list_bytes(const struct version_list *h)
 {
     const struct chunks *all = closed_of(h);
+    size_t bytes = 0;
 
-    return (h && !is_packed(h) ? offsetof(struct version_list, bytes) + h->cap : 0) +
-           (all ? sizeof *all + all->cap * sizeof *all->list + all->bytes : 0);
+    if (h && !is_packed(h))
+        bytes += offsetof(struct version_list, bytes) + h->cap;
+    if (all)
+        bytes += sizeof *all + all->cap * sizeof *all->list + all->bytes;
+    return bytes;
 }

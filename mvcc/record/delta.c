@@ -103,8 +103,11 @@ bool delta_follows(const uint8_t *record, const struct delta *p, const uint8_t *
 
     record_decode(record, &kv, &sub, &flags);
     record_decode(before, &old, &sub, &old_flags);
-    return !(old_flags & RECORD_TOMBSTONE) && slice_equal(kv.key, old.key) && patch_fits(&p->patch, old.value_len) &&
-           p->len == old.value_len - p->patch.replaced + p->patch.bytes.len && p->len == kv.value_len;
+    if (old_flags & RECORD_TOMBSTONE || !slice_equal(kv.key, old.key))
+        return false;
+    if (!patch_fits(&p->patch, old.value_len))
+        return false;
+    return p->len == old.value_len - p->patch.replaced + p->patch.bytes.len && p->len == kv.value_len;
 }
 
 /* Copies the delta and the deltas that it builds on into `chain`, newest first. *ret_whole is the whole record at the chain's start. */

@@ -36,7 +36,9 @@ int spill_file_store(struct spill_file *f, const char *dir, uint64_t offset, str
 {
     void *map;
 
-    if ((!f->is_open && !create(f, dir)) || lseek(f->fd, (off_t)offset, SEEK_SET) < 0 || !file_write_all(f->fd, bytes.data, bytes.len))
+    if (!f->is_open && !create(f, dir))
+        return errno;
+    if (lseek(f->fd, (off_t)offset, SEEK_SET) < 0 || !file_write_all(f->fd, bytes.data, bytes.len))
         return errno;
     /* Only a hint: pages can be evicted once they are written, and a sync of the log then finds no backlog. */
     (void)sync_file_range(f->fd, (off_t)offset, (off_t)bytes.len, SYNC_FILE_RANGE_WRITE);

@@ -169,7 +169,11 @@ size_t packed_len(struct slice bytes)
 {
     size_t len = bytes.len >= FIXED_BYTES ? get_le32(bytes.data) : 0;
 
-    return len >= FIXED_BYTES && len <= bytes.len && FIXED_BYTES + ROW_OFFSET_BYTES * get_le16(bytes.data + COUNT_AT) <= len ? len : 0;
+    if (len < FIXED_BYTES || len > bytes.len)
+        return 0;
+    if (FIXED_BYTES + ROW_OFFSET_BYTES * get_le16(bytes.data + COUNT_AT) > len)
+        return 0;
+    return len;
 }
 
 unsigned packed_count(struct slice block)
@@ -295,7 +299,9 @@ bool packed_record(struct slice block, unsigned i, bool with_value, uint64_t val
     size_t len, stored_len;
     uint8_t *p;
 
-    if (!read_shared(block, &first) || !read_row(block, i, &first, &row) || (with_value && row.value_len > value_max))
+    if (!read_shared(block, &first) || !read_row(block, i, &first, &row))
+        return false;
+    if (with_value && row.value_len > value_max)
         return false;
     stored_len = with_value ? row.value_len : RECORD_HEAD_VALUE_BYTES;
     flags = (row.flags & ROW_RECORD_FLAGS) | (row.flags & ROW_CHANGE ? RECORD_CHANGE : 0);

@@ -135,7 +135,7 @@ int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size,
     int error;
 
     hash_size = MIN(MAX(hash_size, HASH_SIZE_MIN), HASH_SIZE_MAX);
-    bytes = bytes > PRESIZE_BYTES_MAX ? PRESIZE_BYTES_MAX : bytes;
+    bytes = MIN(bytes, PRESIZE_BYTES_MAX);
     unlink(path);
     *w = (struct dbfile_writer){.legacy_hash = legacy_hash, .no_sync = no_sync};
     if (snprintf(w->path, sizeof w->path, "%s", path) >= (int)sizeof w->path)

@@ -32,8 +32,11 @@ static bool remove_orphan(const char *dir, uint64_t sequence, const char *path)
     struct error ignored;
 
     segment_path(dir, sequence, owner);
-    return access(path, F_OK) == 0 && access(owner, F_OK) < 0 && errno == ENOENT && segment_sync_names(dir, &ignored) == ST_OK &&
-           unlink(path) == 0;
+    if (access(path, F_OK) < 0)
+        return false;
+    if (access(owner, F_OK) == 0 || errno != ENOENT)
+        return false;
+    return segment_sync_names(dir, &ignored) == ST_OK && unlink(path) == 0;
 }
 
 void segment_remove(const char *dir, uint64_t sequence)

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -53,7 +54,7 @@ static bool write_synced(int fd, const uint8_t *bytes, size_t len, bool no_sync)
     bool ok = true;
 
     for (size_t at = 0, part; ok && at < len; at += part) {
-        part = len - at < SEGMENT_SYNC_BYTES ? len - at : SEGMENT_SYNC_BYTES;
+        part = MIN(len - at, SEGMENT_SYNC_BYTES);
         ok = file_write_all(fd, bytes + at, part) && (no_sync || fsync(fd) == 0);
     }
     return ok;
@@ -116,6 +117,13 @@ static struct segment_key read_row(struct reader *r, bool numbers)
     return k;
 }
 
+static bool follows_gap(const struct segment_key *k, bool is_same_revision, int64_t previous_main, int64_t next_sub)
+{
+    if (is_same_revision)
+        return k->sub != next_sub;
+    return k->main != previous_main + 1 || k->sub;
+}
+
 /* Checks what the index relies on: the rows are in order, within the segment's revisions, and without gaps after its base. */
 static bool is_complete(const struct segment_meta *meta, struct reader r, bool numbers)
 {
@@ -129,31 +137,40 @@ static bool is_complete(const struct segment_meta *meta, struct reader r, bool n
             main = meta->base; /* gaps up to the base come from compaction */
         if (same ? k.sub < next_sub : k.main <= main)
             return false;
-        if (k.main > meta->base && (same ? k.sub != next_sub : k.main != main + 1 || k.sub))
+        if (k.main > meta->base && follows_gap(&k, same, main, next_sub))
             return false;
         main = k.main;
         next_sub = (int64_t)k.sub + 1;
     }
-    return !r.bad && count == meta->record_count && main < meta->next_rev &&
-           (main == meta->next_rev - 1 || meta->next_rev - 1 <= meta->base);
+    if (r.bad || count != meta->record_count)
+        return false;
+    if (meta->next_rev - 1 <= meta->base) /* the last revisions may be compacted */
+        return main < meta->next_rev;
+    return main == meta->next_rev - 1;
 }
 
 bool key_file_read(const char *path, const struct segment_meta *meta, bool with_numbers, segment_key_fn key_fn, void *arg)
 {
     CLEANUP(buf_fini) struct buf b = {0};
     struct reader r;
-    bool numbers, ok = read_file(path, &b) && buf_len(&b) >= HEADER_BYTES;
+    bool numbers;
 
-    numbers = ok && memcmp(b.data, MAGIC_2, MAGIC_BYTES) == 0;
-    ok = ok && (numbers || (!with_numbers && memcmp(b.data, MAGIC_1, MAGIC_BYTES) == 0)) &&
-         get_le32(b.data + 8) == crc32c(0, b.data + 12, buf_len(&b) - 12) && get_le64(b.data + 16) == meta->sequence &&
-         get_le64(b.data + 24) == meta->record_count;
+    if (!read_file(path, &b) || buf_len(&b) < HEADER_BYTES)
+        return false;
+    numbers = memcmp(b.data, MAGIC_2, MAGIC_BYTES) == 0;
+    if (!numbers && (with_numbers || memcmp(b.data, MAGIC_1, MAGIC_BYTES) != 0))
+        return false;
+    if (get_le32(b.data + 8) != crc32c(0, b.data + 12, buf_len(&b) - 12))
+        return false;
+    if (get_le64(b.data + 16) != meta->sequence || get_le64(b.data + 24) != meta->record_count)
+        return false;
     r = reader_of(buf_slice(&b));
     read_bytes(&r, HEADER_BYTES);
-    ok = ok && is_complete(meta, r, numbers);
-    while (ok && reader_left(&r)) {
+    if (!is_complete(meta, r, numbers))
+        return false;
+    while (reader_left(&r)) {
         struct segment_key k = read_row(&r, numbers);
         key_fn(arg, &k);
     }
-    return ok;
+    return true;
 }

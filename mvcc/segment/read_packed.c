@@ -2,6 +2,7 @@
 /* Reads segments of formats 3 and 4. A record takes one lookup for its block (block.h) and one for each chunk of its value. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/cleanup.h"
 #include "common/crc32c.h"
@@ -31,7 +32,7 @@ static void read_row(void *arg, struct slice bytes)
 
     if (!block.len)
         return;
-    mem_expect(block.data, block.len < PREFETCH_BYTES ? block.len : PREFETCH_BYTES); /* the search would miss the cache at each step */
+    mem_expect(block.data, MIN(block.len, PREFETCH_BYTES)); /* the search would miss the cache at each step */
     if (!packed_find(block, l->at, &row)) {
         l->status = ST_NOT_FOUND;
     } else if (!l->out) {
@@ -117,8 +118,11 @@ static bool is_block(const struct segment *s, size_t i, struct slice bytes)
     size_t len = packed_len(bytes);
     unsigned row;
 
-    return len && len + SEGMENT_BLOCK_CRC_BYTES == bytes.len && get_le32(bytes.data + len) == crc32c(0, bytes.data, len) &&
-           packed_find(slice_of(bytes.data, len), s->block_starts[i], &row) && row == 0;
+    if (!len || len + SEGMENT_BLOCK_CRC_BYTES != bytes.len)
+        return false;
+    if (get_le32(bytes.data + len) != crc32c(0, bytes.data, len))
+        return false;
+    return packed_find(slice_of(bytes.data, len), s->block_starts[i], &row) && row == 0;
 }
 
 /* Copies block i with its checksum into s->block. Returns false if it is corrupt. */

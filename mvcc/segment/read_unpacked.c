@@ -33,7 +33,9 @@ static enum status get(struct segment *s, struct mvcc_position at, bool value, s
     ok = ok && dbfile_parse(s->db, slice_of(key, SEGMENT_KEY_BYTES), copy_if_short, out) == ST_OK;
     if (ok && !buf_len(out))
         ok = dbfile_fetch(s->db, slice_of(key, sizeof key), out) == ST_OK;
-    return ok && record_is_valid(buf_slice(out), at.main, at.sub) ? ST_OK : get_whole(s, at, out);
+    if (ok && record_is_valid(buf_slice(out), at.main, at.sub))
+        return ST_OK;
+    return get_whole(s, at, out);
 }
 
 static void note_len(void *len, struct slice record)
@@ -74,6 +76,14 @@ static size_t count_before(const struct buf *list, struct mvcc_position at)
     return low;
 }
 
+/* A block is a checksum of 4 bytes, followed by positions. */
+static bool is_valid_block(const struct buf *block)
+{
+    if (buf_len(block) < 4 || buf_len(block) % SEGMENT_POSITION_BYTES != 4)
+        return false;
+    return get_le32(block->data) == crc32c(0, block->data + 4, buf_len(block) - 4);
+}
+
 static enum status read_block(struct segment *s, size_t number)
 {
     uint8_t key[SEGMENT_POSITIONS_KEY_BYTES];
@@ -81,9 +91,7 @@ static enum status read_block(struct segment *s, size_t number)
     if (buf_len(&s->block) && s->block_at == number)
         return ST_OK;
     put_le64(key, number);
-    if (dbfile_fetch(s->db, slice_of(key, sizeof key), &s->block) != ST_OK || buf_len(&s->block) < 4 ||
-        buf_len(&s->block) % SEGMENT_POSITION_BYTES != 4 ||
-        get_le32(s->block.data) != crc32c(0, s->block.data + 4, buf_len(&s->block) - 4)) {
+    if (dbfile_fetch(s->db, slice_of(key, sizeof key), &s->block) != ST_OK || !is_valid_block(&s->block)) {
         buf_clear(&s->block);
         return ST_CORRUPT;
     }

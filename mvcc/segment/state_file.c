@@ -95,7 +95,9 @@ enum status state_file_add(struct state_file *f, struct slice piece, struct erro
 {
     if (piece.len)
         append(f, piece);
-    return buf_len(&f->out) < WRITE_BYTES || write_out(f) ? ST_OK : fail(f->path, ret_error);
+    if (buf_len(&f->out) >= WRITE_BYTES && !write_out(f))
+        return fail(f->path, ret_error);
+    return ST_OK;
 }
 
 static void file_free(struct state_file *f)
@@ -113,6 +115,17 @@ void state_file_discard(struct state_file *f)
     file_free(f);
 }
 
+static enum status flush_and_rename(struct state_file *f, const char *path, bool no_sync, struct error *ret_error)
+{
+    if (!write_out(f))
+        return fail(f->path, ret_error);
+    if (!no_sync && fsync(f->fd) != 0)
+        return fail(f->path, ret_error);
+    if (rename(f->path, path) != 0)
+        return fail(f->path, ret_error);
+    return ST_OK;
+}
+
 enum status state_file_finish(struct state_file *f, uint64_t sequence, bool no_sync, struct error *ret_error)
 {
     char path[MVCC_FILE_BYTES];
@@ -120,7 +133,7 @@ enum status state_file_finish(struct state_file *f, uint64_t sequence, bool no_s
 
     path_of(path, f->dir, sequence, "");
     append(f, slice_of(NULL, 0));
-    st = write_out(f) && (no_sync || fsync(f->fd) == 0) && rename(f->path, path) == 0 ? ST_OK : fail(f->path, ret_error);
+    st = flush_and_rename(f, path, no_sync, ret_error);
     if (st != ST_OK)
         unlink(f->path);
     else if (!no_sync && !PLANTED(lease_file_name_not_synced)) /* this file must be durable before its segment is */

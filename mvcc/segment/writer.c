@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/cleanup.h"
@@ -67,8 +68,8 @@ static void create_file(struct segment_writer *w)
     char tmp[MVCC_FILE_BYTES];
 
     segment_file(tmp, w->dir, w->sequence, ".tdb.tmp");
-    w->error = dbfile_create(&w->file, tmp, w->hash_size, left < file_bytes_max ? left : file_bytes_max,
-                             w->format != SEGMENT_FORMAT_CHUNKED, w->no_sync || PLANTED(segment_not_synced));
+    w->error = dbfile_create(&w->file, tmp, w->hash_size, MIN(left, file_bytes_max), w->format != SEGMENT_FORMAT_CHUNKED,
+                             w->no_sync || PLANTED(segment_not_synced));
 }
 
 /* Returns a finished block, which is valid until w->block changes. It is empty after an error. */
@@ -210,7 +211,7 @@ static void end_block(struct segment_writer *w)
     if (!w->packer.count)
         return;
     for (size_t at = 0; at < values.len; at += len) {
-        len = values.len - at < SEGMENT_CHUNK_BYTES ? values.len - at : SEGMENT_CHUNK_BYTES;
+        len = MIN(values.len - at, SEGMENT_CHUNK_BYTES);
         store(w, segment_chunk_key(key, w->block_count, at / SEGMENT_CHUNK_BYTES), slice_of(values.data + at, len));
     }
     buf_clear(&w->block);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "mvcc/store/scrub.h"
 
+#include <sys/param.h>
+
 #include "mvcc/record/record.h"
 #include "mvcc/store/internal.h"
 
@@ -35,7 +37,7 @@ enum status mvcc_scrub_step(struct mvcc *s, struct mvcc_scrub *walk, mvcc_rev up
     for (unsigned i = 0; i < HASH_SLICE_RECORDS && bytes < HASH_SLICE_BYTES; i++) {
         struct change c;
         struct mvcc_position at;
-        enum status st = store_next(s, &walk->at, upto < walk->last_rev ? upto : walk->last_rev, s->base, &c);
+        enum status st = store_next(s, &walk->at, MIN(upto, walk->last_rev), s->base, &c);
         if (st != ST_OK)
             return st == ST_NOT_FOUND ? ST_OK : st;
         at = (struct mvcc_position){c.kv.mod_rev, c.sub};

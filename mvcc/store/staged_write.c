@@ -10,7 +10,8 @@ static void stage(struct mvcc *s, const struct mvcc_kv *kv, bool tombstone)
     size_t len = record_bytes(kv);
     int64_t sub = s->txn.staged++;
 
-    INVARIANT(s->txn.writing && !s->txn.rests && !s->txn.subs && sub < 1u << 31);
+    INVARIANT(s->txn.writing && !s->txn.rests && !s->txn.subs);
+    INVARIANT(sub < 1u << 31);
     record_encode(memtable_add(s->memtable, s->revision + 1, sub, len), kv, sub, tombstone ? RECORD_TOMBSTONE : 0);
     s->txn.staged_bytes += len;
 }

@@ -59,17 +59,17 @@ static bool encode_shortcut(struct mvcc *s, const struct chain *chain, struct sl
     struct patch all;
     struct mvcc_kv old;
     uint32_t flags;
-    bool ok;
 
     if (!find_shortcut_base(s, chain, value.len, &at) || store_read(s, at.main, at.sub, RECORD_WHOLE, &old, &flags) != ST_OK)
         return false;
     all = patch_between(old.value, value);
     patch_split(&all, old.value, PATCH_SHORTCUT_GAP_BYTES, &overwrites);
-    ok = store_find(s, at, RECORD_AS_STORED, &record) == ST_OK && delta_next(record, &all, s->step_bytes, &p) &&
-         p.cost <= p.len - p.len / 4 && !is_too_long(chain, &p);
-    if (ok)
-        delta_encode(&p, out);
-    return ok;
+    if (store_find(s, at, RECORD_AS_STORED, &record) != ST_OK || !delta_next(record, &all, s->step_bytes, &p))
+        return false;
+    if (p.cost > p.len - p.len / 4 || is_too_long(chain, &p))
+        return false;
+    delta_encode(&p, out);
+    return true;
 }
 
 /* Builds the patched value in `out`. A missing key counts as empty. */
@@ -111,6 +111,12 @@ static uint32_t encode_costly_change(struct mvcc *s, struct slice key, const str
     return flags | RECORD_CHANGE;
 }
 
+/* In a format without delta chains, a delta and its base must be in the same memtable. */
+static bool can_be_delta_base(const struct mvcc *s, const struct keyindex *k)
+{
+    return store_chains_deltas(s) || newest_of(k).main >= memtable_first_main(s->memtable);
+}
+
 enum status store_encode_patch(struct mvcc *s, const struct keyindex *k, struct slice key, const struct patch *patch, struct buf *out,
                                uint32_t *ret_flags)
 {
@@ -120,8 +126,9 @@ enum status store_encode_patch(struct mvcc *s, const struct keyindex *k, struct 
     enum status st;
 
     *ret_flags = 0;
-    if (!k || (!store_chains_deltas(s) && newest_of(k).main < memtable_first_main(s->memtable)) ||
-        store_find(s, newest_of(k), RECORD_AS_STORED, &before) != ST_OK || !delta_next(before, patch, s->step_bytes, &next))
+    if (!k || !can_be_delta_base(s, k))
+        return make_value(s, key, patch, out);
+    if (store_find(s, newest_of(k), RECORD_AS_STORED, &before) != ST_OK || !delta_next(before, patch, s->step_bytes, &next))
         return make_value(s, key, patch, out);
     chain = delta_chains_find(&s->chains, key, next.before);
     if (next.cost > next.len || is_too_long(chain, &next)) {

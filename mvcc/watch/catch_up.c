@@ -206,8 +206,11 @@ static void deliver_to_members(void *arg, struct span_node *node)
 
     for (struct member *r = (struct member *)node; r; r = r->next_same_span) {
         struct watcher *w = r->watcher;
-        if ((x->is_owned && !hub_receives_owned(x->hub, w, e)) || !charge_event(x->batch, r, e) || x->hub->deliver_fn(w->arg, e) ||
-            w->paused)
+        if (x->is_owned && !hub_receives_owned(x->hub, w, e))
+            continue;
+        if (!charge_event(x->batch, r, e))
+            continue;
+        if (x->hub->deliver_fn(w->arg, e) || w->paused)
             continue;
         hub_pause(x->hub, w);
         x->batch->unpaused--;

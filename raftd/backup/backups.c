@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/cleanup.h"
 #include "common/clock.h"
@@ -19,7 +20,7 @@
 
 static int64_t min_ns(int64_t a, int64_t b)
 {
-    return a < b ? a : b;
+    return MIN(a, b);
 }
 
 /* ---- status warning ---- */
@@ -204,14 +205,24 @@ static void check_age(struct backups *b, int64_t now_ns)
                                      : "this member has no leader; backups resume when the quorum is restored");
 }
 
+static bool should_begin(struct backups *b, int64_t now_ns)
+{
+    bool is_due = now_ns - b->newest_ns >= b->interval_ns || now_ns < b->newest_ns;
+    bool is_retry_due = now_ns - b->attempt_ns >= min_ns(b->interval_ns, RETRY_NS_MAX) || now_ns < b->attempt_ns;
+
+    if (b->backup || b->has_job)
+        return false;
+    if (!is_due || !is_retry_due)
+        return false;
+    return has_leader(b) && node_has_caught_up(b->node);
+}
+
 static void on_tick(void *arg)
 {
     struct backups *b = arg;
     int64_t now_ns = clock_wall_ns();
-    bool is_due = now_ns - b->newest_ns >= b->interval_ns || now_ns < b->newest_ns;
-    bool is_retry_due = now_ns - b->attempt_ns >= min_ns(b->interval_ns, RETRY_NS_MAX) || now_ns < b->attempt_ns;
 
-    if (!b->backup && !b->has_job && is_due && is_retry_due && has_leader(b) && node_has_caught_up(b->node))
+    if (should_begin(b, now_ns))
         begin(b, now_ns);
     check_age(b, now_ns);
     loop_timer_set(b->loop, &b->tick, loop_now_ns(b->loop) + min_ns(b->interval_ns / TICKS_PER_INTERVAL, TICK_NS_MAX));

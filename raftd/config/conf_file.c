@@ -62,8 +62,13 @@ static bool is_text(const yaml_node_t *node)
 
 static bool is_null(const yaml_node_t *node)
 {
-    return is_text(node) && (!*text_of(node) || (node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
-                                                 (strcmp(text_of(node), "~") == 0 || strcasecmp(text_of(node), "null") == 0)));
+    if (!is_text(node))
+        return false;
+    if (!*text_of(node))
+        return true;
+    if (node->data.scalar.style != YAML_PLAIN_SCALAR_STYLE)
+        return false;
+    return strcmp(text_of(node), "~") == 0 || strcasecmp(text_of(node), "null") == 0;
 }
 
 /* ---- values ---- */
@@ -115,6 +120,11 @@ static int base_of(const char *digits)
     return letter == 'b' ? 2 : 10;
 }
 
+static bool is_exact_integer(double number)
+{
+    return number >= -EXACT_DOUBLE_MAX && number <= EXACT_DOUBLE_MAX && number == (double)(int64_t)number;
+}
+
 /* Rewrites whole numbers such as 10_000, 0x400, or the 8.589934592e+09 that templates produce, as plain digits. */
 static void normalize_number(struct buf *value)
 {
@@ -132,11 +142,11 @@ static void normalize_number(struct buf *value)
     whole = strtoull(digits + (base_of(digits) == 10 || len == 2 ? 0 : 2), &end, base_of(digits));
     if (len && !*end && !strchr(digits, '-')) {
         buf_clear(value);
-        buf_printf(value, "%llu", whole < INT64_MAX ? whole : INT64_MAX);
+        buf_printf(value, "%llu", MIN(whole, INT64_MAX));
         return;
     }
     number = strtod(digits, &end);
-    if (!len || *end || !(number >= -EXACT_DOUBLE_MAX && number <= EXACT_DOUBLE_MAX) || number != (double)(int64_t)number)
+    if (!len || *end || !is_exact_integer(number))
         return;
     buf_clear(value);
     buf_printf(value, "%lld", (long long)number);
@@ -156,6 +166,11 @@ static void normalize(const struct option_row *row, struct buf *value)
         buf_clear(value);
 }
 
+static bool is_unsupported_cost(int64_t cost)
+{
+    return cost > 0 && (cost < BCRYPT_COST_MIN || cost > BCRYPT_COST_MAX);
+}
+
 /* Replaces a number that etcd accepts but that is outside of the option's range. */
 static void fit_range(struct reader *r, const struct option_row *row, size_t line, struct buf *value)
 {
@@ -172,7 +187,7 @@ static void fit_range(struct reader *r, const struct option_row *row, size_t lin
     for (size_t i = 0; i < COUNT_OF(unbounded); i++)
         if (strcmp(row->name, unbounded[i]) == 0 && number > row->max)
             fitted = row->max;
-    if (strcmp(row->name, "bcrypt-cost") == 0 && number > 0 && (number < BCRYPT_COST_MIN || number > BCRYPT_COST_MAX))
+    if (strcmp(row->name, "bcrypt-cost") == 0 && is_unsupported_cost(number))
         fitted = BCRYPT_COST;
     if (fitted == number)
         return;
@@ -277,8 +292,9 @@ static void add_setting(struct reader *r, struct conf_setting added, bool has_pr
 /* Returns whether the option only describes the connection to a discovery service. Asking for such a service is still an error. */
 static bool is_discovery_detail(const struct option_row *row)
 {
-    return row->kind >= OPTION_REFUSED && slice_has_prefix(slice_of_text(row->name), slice_of_text("discovery-")) &&
-           strcmp(row->name, "discovery-token") != 0 && strcmp(row->name, "discovery-endpoints") != 0;
+    if (row->kind < OPTION_REFUSED || !slice_has_prefix(slice_of_text(row->name), slice_of_text("discovery-")))
+        return false;
+    return strcmp(row->name, "discovery-token") != 0 && strcmp(row->name, "discovery-endpoints") != 0;
 }
 
 static enum status read_setting(struct reader *r, enum conf_section section, const struct entry *e, const struct option_row *row)
@@ -448,7 +464,9 @@ static bool is_tiny_duration(const struct conf_setting *s)
 {
     int64_t ns;
 
-    return s->row->kind == OPTION_DURATION && units_parse_duration(s->value, &ns) && ns > 0 && ns < NS_PER_MS;
+    if (s->row->kind != OPTION_DURATION || !units_parse_duration(s->value, &ns))
+        return false;
+    return ns > 0 && ns < NS_PER_MS;
 }
 
 enum status conf_file_apply(const struct conf_file *f, const char *name, void *flags, struct buf *ret_warnings, struct error *ret_error)

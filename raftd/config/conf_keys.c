@@ -90,7 +90,9 @@ const struct option_row *conf_key_option(enum conf_section section, const char *
             return &client_allowed_cn;
         return options_find(&conf_options, slice_of_text(aliases[i].option));
     }
-    return section == SECTION_TOP && !is_old_ca(key) && !is_command_line_only(key) ? options_find(&conf_options, slice_of_text(key)) : NULL;
+    if (section != SECTION_TOP || is_old_ca(key) || is_command_line_only(key))
+        return NULL;
+    return options_find(&conf_options, slice_of_text(key));
 }
 
 const char *conf_key_tls_section(const struct option_row *row)
@@ -140,14 +142,25 @@ static bool suggests_security(enum conf_section section, const char *key)
     return section == SECTION_CLIENT_TLS || section == SECTION_PEER_TLS;
 }
 
+/* `meant` is the most similar key, or NULL. If it sets the same option in this section, the name is wrong and not the indentation. */
+static bool belongs_at_top(enum conf_section section, const char *key, const char *meant)
+{
+    const struct option_row *outer = conf_key_option(SECTION_TOP, key);
+
+    if (conf_key_section(key) != SECTION_TOP) /* the key names a section */
+        return true;
+    if (!outer)
+        return false;
+    return !meant || conf_key_option(section, meant) != outer;
+}
+
 void conf_key_explain(enum conf_section section, const char *key, struct buf *out)
 {
     const char *meant = suggest_key(section, key);
-    const struct option_row *outer = conf_key_option(SECTION_TOP, key);
 
     if (is_command_line_only(key)) {
         buf_append_text(out, "it works only on the command line.");
-    } else if (conf_key_section(key) != SECTION_TOP || (outer && !(meant && conf_key_option(section, meant) == outer))) {
+    } else if (belongs_at_top(section, key, meant)) {
         buf_printf(out, "it does not belong in %s; remove its indentation.", section_names[section]);
         conf_key_append_risk(SECTION_TOP, key, WITHOUT, out);
     } else if (strcmp(key, "crl-file") == 0) {

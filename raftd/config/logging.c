@@ -30,10 +30,16 @@ void logging_set_format(const struct conf *conf)
     }
 }
 
+static bool is_link_of_root(const char *path)
+{
+    struct stat s;
+
+    return lstat(path, &s) == 0 && S_ISLNK(s.st_mode) && s.st_uid == 0;
+}
+
 /* Returns a descriptor, or -1 with errno set. systemd connects standard error to its journal. */
 static int open_output(const char *name)
 {
-    struct stat s;
     bool may_follow;
     int fd;
 
@@ -47,7 +53,7 @@ static int open_output(const char *name)
         return -1;
     }
     /* A link of another user could make root append to any file. */
-    may_follow = geteuid() != 0 || (lstat(name, &s) == 0 && S_ISLNK(s.st_mode) && s.st_uid == 0);
+    may_follow = geteuid() != 0 || is_link_of_root(name);
     fd = open(name, O_WRONLY | O_CREAT | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC | (may_follow ? 0 : O_NOFOLLOW), 0600);
     if (fd >= 0)
         files[file_count++] = mem_text(name);

@@ -6,13 +6,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/slice.h"
 
 static uint64_t lower(uint64_t a, uint64_t b)
 {
-    return a < b ? a : b;
+    return MIN(a, b);
 }
 
 /* Returns the number that follows `label` at the start of a line, or UINT64_MAX for "max" and for a missing file or line. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/datadir/disk_reserve.h"
 
+#include <sys/param.h>
 #include <sys/statvfs.h>
 
 #include "common/limits.h"
@@ -24,7 +25,7 @@ struct disk_reserve disk_reserve_compute(uint64_t disk_bytes, uint64_t quota_byt
         r.memtable_bytes = disk_bytes / MEMTABLE_DIVISOR;
     /* The quota also counts the memtable, where a record is larger than in a segment. */
     if (quota_bytes && r.memtable_bytes > quota_bytes / MEMTABLE_DIVISOR)
-        r.memtable_bytes = quota_bytes / MEMTABLE_DIVISOR > MEMTABLE_BYTES_MIN ? quota_bytes / MEMTABLE_DIVISOR : MEMTABLE_BYTES_MIN;
+        r.memtable_bytes = MAX(quota_bytes / MEMTABLE_DIVISOR, MEMTABLE_BYTES_MIN);
     while (disk_bytes && r.log_file_bytes > disk_bytes / LOG_FILE_DIVISOR && r.log_file_bytes > WAL_SEGMENT_BYTES_MIN)
         r.log_file_bytes /= 2;
     /* Enough for two flushes and two more log files. */

@@ -61,6 +61,14 @@ static void note(char first[PATH_MAX], const char *path)
         snprintf(first, PATH_MAX, "%s", path);
 }
 
+/* Updates *s. Only the owner can change the mode, and some file systems, such as SMB, ignore the change. */
+static bool restrict_to_owner(int fd, struct stat *s)
+{
+    if (fchmod(fd, s->st_mode & (S_ISGID | S_IRWXU)) != 0 || fstat(fd, s) != 0)
+        return false;
+    return !(s->st_mode & (S_IRWXG | S_IRWXO));
+}
+
 static enum status protect(const char *path, int fd, enum private_dir_kind kind, struct privacy *privacy, struct error *ret_error)
 {
     struct stat s;
@@ -71,9 +79,7 @@ static enum status protect(const char *path, int fd, enum private_dir_kind kind,
     st = check_owner(path, fd, &s, ret_error);
     if (st != ST_OK || !(s.st_mode & (S_IRWXG | S_IRWXO)))
         return st;
-    /* Only the owner can change the mode, and some file systems, such as SMB, ignore the change. */
-    if ((kind == PRIVATE_DIR_MEMBER || is_empty(path)) && fchmod(fd, s.st_mode & (S_ISGID | S_IRWXU)) == 0 && fstat(fd, &s) == 0 &&
-        !(s.st_mode & (S_IRWXG | S_IRWXO)))
+    if ((kind == PRIVATE_DIR_MEMBER || is_empty(path)) && restrict_to_owner(fd, &s))
         note(privacy->restricted, path);
     else if (is_exposed(&s, kind))
         note(privacy->exposed, path);

@@ -30,7 +30,9 @@ static bool is_same_directory(const char *a, const char *b)
 {
     struct stat of_a, of_b;
 
-    return stat(a, &of_a) == 0 && stat(b, &of_b) == 0 && of_a.st_dev == of_b.st_dev && of_a.st_ino == of_b.st_ino;
+    if (stat(a, &of_a) != 0 || stat(b, &of_b) != 0)
+        return false;
+    return of_a.st_dev == of_b.st_dev && of_a.st_ino == of_b.st_ino;
 }
 
 static bool is_any_name(const char *name)
@@ -80,7 +82,8 @@ static enum status check_owner(const struct data_dir *d, struct error *ret_error
     format_owner(d, expected);
     if (st == ST_IO)
         return error_set(ret_error, st, "--wal-dir: cannot read %s/" OWNER_NAME "; check its owner and mode", d->wal_path);
-    return st != ST_OK || slice_is(slice_of(found, len), expected) ? st : ST_BUSY;
+    RETURN_IF_ERROR(st);
+    return slice_is(slice_of(found, len), expected) ? ST_OK : ST_BUSY;
 }
 
 /* Accepts a log that an operator has moved here only if it is intact and this member's. Otherwise it would be quarantined. */

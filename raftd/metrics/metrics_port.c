@@ -46,8 +46,9 @@ static void on_request(struct http_call *call, const struct http_request *r, voi
     bool is_metrics = slice_is(r->path, "/metrics"), is_health = slice_is(r->path, "/health");
     bool is_livez = slice_is(r->path, "/livez") || slice_has_prefix(r->path, slice_of_text("/livez/"));
     bool is_readyz = slice_is(r->path, "/readyz") || slice_has_prefix(r->path, slice_of_text("/readyz/"));
+    bool is_probe = is_health || is_livez || is_readyz;
 
-    if (!is_metrics && !is_health && !is_livez && !is_readyz)
+    if (!is_metrics && !is_probe)
         respond_text(call, HTTP_NOT_FOUND, "404 page not found\n");
     else if (!slice_is(r->method, "GET") && !(is_metrics && slice_is(r->method, "HEAD")))
         respond_text(call, HTTP_METHOD_NOT_ALLOWED, "Method Not Allowed\n");

@@ -31,7 +31,11 @@ struct peer *clones_find_original(struct peers *p, const struct greeting *g)
 {
     struct peer *peer = peers_find(p, g->from);
 
-    return peer && peer->greeted && *peer->process && *clones_tag_of(g) && strcmp(peer->process, clones_tag_of(g)) != 0 ? peer : NULL;
+    if (!peer || !peer->greeted)
+        return NULL;
+    if (!*peer->process || !*clones_tag_of(g)) /* only tags can distinguish two processes */
+        return NULL;
+    return strcmp(peer->process, clones_tag_of(g)) != 0 ? peer : NULL;
 }
 
 /* The process that connected first need not be the right one: after a move, it may run on the old machine. */

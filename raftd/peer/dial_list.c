@@ -2,6 +2,7 @@
 #include "raftd/peer/dial_list.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 static bool urls_are_equal(const struct url *a, const struct url *b)
 {
@@ -11,7 +12,7 @@ static bool urls_are_equal(const struct url *a, const struct url *b)
 
 bool dial_list_set(struct dial_list *l, const struct url *urls, unsigned count)
 {
-    unsigned kept = count < MEMBER_URLS_MAX ? count : MEMBER_URLS_MAX, same = 0;
+    unsigned kept = MIN(count, MEMBER_URLS_MAX), same = 0;
 
     while (same < kept && same < l->recorded_count && urls_are_equal(&l->urls[same], &urls[same]))
         same++;
@@ -27,7 +28,8 @@ void dial_list_announce(struct dial_list *l, const char *text)
 {
     struct url *announced = &l->urls[l->recorded_count];
     struct error ignored;
-    bool is_added = l->recorded_count && url_parse(text, announced, &ignored) == ST_OK && announced->tls && !announced->is_unix;
+    bool is_parsed = l->recorded_count && url_parse(text, announced, &ignored) == ST_OK;
+    bool is_added = is_parsed && announced->tls && !announced->is_unix;
 
     for (unsigned i = 0; is_added && i < l->recorded_count; i++)
         is_added = l->urls[i].tls && !urls_are_equal(&l->urls[i], announced);

@@ -60,11 +60,18 @@ static bool is_admitted(const struct peer *peer)
     return peer->guest && !peer->guest->dead;
 }
 
+/* An incoming connection (`guest`) delivers any message. An outgoing one delivers only the urgent messages of an admitted peer. */
+static bool may_carry(const struct peer *peer, const struct guest *guest, enum flow_class class)
+{
+    if (guest)
+        return true;
+    return peer && is_admitted(peer) && class == FLOW_URGENT;
+}
+
 bool peers_take_frame(struct peers *p, uint64_t id, struct guest *guest, struct slice payload)
 {
     const struct peers_options *o = &p->options;
     struct peer *peer = peers_find(p, id);
-    bool takes_urgent = peer && is_admitted(peer);
     struct snapshot_message snapshot;
     struct raft_message m;
 
@@ -73,8 +80,7 @@ bool peers_take_frame(struct peers *p, uint64_t id, struct guest *guest, struct 
             return false;
         if (peer)
             peer->traffic.received_bytes += FRAME_HEADER_BYTES + payload.len;
-        if (snapshot.from == id && snapshot.to == o->member_id &&
-            (guest || (takes_urgent && flow_class_of_snapshot(&snapshot) == FLOW_URGENT)))
+        if (snapshot.from == id && snapshot.to == o->member_id && may_carry(peer, guest, flow_class_of_snapshot(&snapshot)))
             o->snapshot_fn(o->arg, &snapshot);
         return true;
     }
@@ -84,7 +90,7 @@ bool peers_take_frame(struct peers *p, uint64_t id, struct guest *guest, struct 
         guest_on_ping(guest);
     } else if (m.type == RAFT_MSG_RECEIPT && !guest && peer) {
         peer_on_receipt(peer, m.index);
-    } else if (m.from == id && m.to == o->member_id && (guest || (takes_urgent && flow_class_of_message(&m) == FLOW_URGENT))) {
+    } else if (m.from == id && m.to == o->member_id && may_carry(peer, guest, flow_class_of_message(&m))) {
         if (peer)
             peer->traffic.received_bytes += FRAME_HEADER_BYTES + payload.len;
         o->message_fn(o->arg, &m);

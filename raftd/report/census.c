@@ -238,7 +238,9 @@ static const Raftfs__DirectoryReport *find_unchanged(const struct census *c)
     const struct entry wanted = {.begin = buf_slice(&c->begin)};
     const struct entry *e = c->last.count ? bsearch(&wanted, c->last.entries, c->last.count, sizeof *e, compare_entries) : NULL;
 
-    if (!e || !e->reports.keys || e->reports.keys != c->reports.keys || e->reports.max != c->reports.max)
+    if (!e || !e->reports.keys)
+        return NULL;
+    if (e->reports.keys != c->reports.keys || e->reports.max != c->reports.max)
         return NULL;
     if (!e->directory->n_hosts && arena_bytes(&c->next.arena) <= CENSUS_BYTES_MAX / 2)
         return NULL;
@@ -425,9 +427,15 @@ bool census_is_running(const struct census *c)
     return c->step != STEP_IDLE;
 }
 
-void census_add_to_report(const struct census *c, struct arena *a, Raftfs__ClusterReport *r)
+static bool reporter_has_leader(const Raftfs__ClusterReport *r)
 {
     const Raftfs__MemberReport *self = report_find_member(r, r->reporter);
+
+    return r->has_quorum && self && *self->summary->leader;
+}
+
+void census_add_to_report(const struct census *c, struct arena *a, Raftfs__ClusterReport *r)
+{
     const char *gap = census_is_running(c) ? STILL_READING : c->last.gap;
 
     if (node_refuses_reads(c->node)) /* the report has the alarm */
@@ -438,7 +446,7 @@ void census_add_to_report(const struct census *c, struct arena *a, Raftfs__Clust
     }
     r->directories = c->last.sorted;
     r->n_directories = c->last.count;
-    if (r->n_directories && (!r->has_quorum || !self || !*self->summary->leader))
+    if (r->n_directories && !reporter_has_leader(r))
         gap = "this member has no leader, so it has only their earlier reports";
     if (gap)
         report_add_problem(a, r, PROBLEM_HOSTS_UNKNOWN, gap);

@@ -2,6 +2,7 @@
 #include "raftd/report/collector.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/cleanup.h"
 #include "proto/certificates.h"
@@ -213,7 +214,7 @@ static void schedule_end(struct report_round *r)
         wait_ns = VOTERS_WAIT_NS;
     if (r == &c->full && census_is_running(c->census) && wait_ns < CENSUS_WAIT_NS)
         wait_ns = CENSUS_WAIT_NS;
-    loop_timer_set(c->loop, &r->timer, r->start_ns + wait_ns > r->paused_until_ns ? r->start_ns + wait_ns : r->paused_until_ns);
+    loop_timer_set(c->loop, &r->timer, MAX(r->start_ns + wait_ns, r->paused_until_ns));
 }
 
 static void start_round(struct report_round *r, report_fn *done_fn, void *arg)
@@ -285,7 +286,9 @@ static void on_census_done(void *arg)
 
 static void receive_summary(struct report_round *r, const struct raft_message *m)
 {
-    if (!r->report || m->context != r->number || m->entry_count != 1 || m->entries[0]->len > SUMMARY_BYTES_MAX)
+    if (!r->report || m->context != r->number) /* its round is over */
+        return;
+    if (m->entry_count != 1 || m->entries[0]->len > SUMMARY_BYTES_MAX)
         return;
     for (size_t i = 0; i < r->report->n_members; i++) {
         Raftfs__MemberReport *row = r->report->members[i];

@@ -2,6 +2,8 @@
 /* Each range of the tree is walked twice: at the new revision for the keys that were written, and at the old one for the deleted keys. */
 #include "raftd/report/comparison.h"
 
+#include <sys/param.h>
+
 #include "common/cleanup.h"
 #include "proto/attributes.h"
 #include "proto/attributes.pb-c.h"
@@ -94,7 +96,9 @@ static bool differs(struct comparison *c, struct mvcc *store)
     bool is_lost = c->mod_rev > c->seen_rev && c->mod_rev <= c->old_rev; /* the value that the host has seen is compacted */
     CLEANUP(buf_fini) struct buf owner = {0};
 
-    if ((is_old_walk(c) && !is_lost && has_key(store, key)) || attributes_stamp_owner(key, &directory, &component))
+    if (is_old_walk(c) && !is_lost && has_key(store, key))
+        return false;
+    if (attributes_stamp_owner(key, &directory, &component))
         return false;
     file = attributes_owner_key(key, &owner) ? buf_slice(&owner) : key;
     return !editor_file_matches(file, has_key, store) && (is_lost || !is_same_file(c, store, file));
@@ -132,10 +136,11 @@ static bool take_key(const struct mvcc_kv *kv, void *arg)
 {
     struct comparison *c = arg;
     bool is_counted = is_whole(c) || walked_range(c)->part == DIRECTORY_FILES; /* attributes can outlive their file */
+    bool was_seen = is_old_walk(c) && kv->create_rev <= c->seen_rev;
 
     buf_append_slice(&c->key, kv->key);
     c->mod_rev = kv->mod_rev;
-    if (is_counted && is_old_walk(c) && kv->create_rev <= c->seen_rev && c->unfound_count > 0)
+    if (is_counted && was_seen && c->unfound_count > 0)
         c->unfound_count--;
     return true;
 }
@@ -184,7 +189,7 @@ void comparison_start(struct comparison *c, const struct mvcc *store, struct sli
 
     comparison_fini(c);
     *c = (struct comparison){.seen_rev = r->seen_rev,
-                             .old_rev = r->seen_rev > oldest_rev ? r->seen_rev : oldest_rev,
+                             .old_rev = MAX(r->seen_rev, oldest_rev),
                              .new_rev = mvcc_revision(store),
                              .unfound_count = r->file.len ? 1 : r->key_count};
     buf_append_slice(&c->path, prefix);

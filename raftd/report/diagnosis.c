@@ -40,8 +40,9 @@ static bool knows_own_space(const Raftfs__ClusterReport *r, const Raftfs__Member
 /* A member is full before its alarm is committed. */
 static bool is_full(const Raftfs__ClusterReport *r, const Raftfs__MemberReport *m)
 {
-    return report_has_text(m->alarms, m->n_alarms, "NOSPACE") ||
-           (m->summary && knows_own_space(r, m->summary) && !m->summary->available_bytes);
+    if (report_has_text(m->alarms, m->n_alarms, "NOSPACE"))
+        return true;
+    return m->summary && knows_own_space(r, m->summary) && !m->summary->available_bytes;
 }
 
 static unsigned quorum_of(const Raftfs__ClusterReport *r)
@@ -64,6 +65,14 @@ static int compare_members(const void *left, const void *right)
     return order ? order : strverscmp(report_member_name(l), report_member_name(r));
 }
 
+/* A member's own summary overrides what others say about it. */
+static bool may_be_leader(const Raftfs__MemberReport *m)
+{
+    if (m->summary)
+        return report_is(m->summary->leader, m->id);
+    return is_up(m) || report_is(m->state, STATE_UNKNOWN);
+}
+
 /* Returns the leader of the highest term, unless that member is down or says itself that it no longer leads. */
 static Raftfs__MemberReport *find_leader(const Raftfs__ClusterReport *r)
 {
@@ -75,7 +84,7 @@ static Raftfs__MemberReport *find_leader(const Raftfs__ClusterReport *r)
         Raftfs__MemberReport *named = s && s->term >= term ? report_find_member(r, s->leader) : NULL;
         if (!named || !is_voter(named))
             continue;
-        if (named->summary ? report_is(named->summary->leader, named->id) : is_up(named) || report_is(named->state, STATE_UNKNOWN)) {
+        if (may_be_leader(named)) {
             leader = named;
             term = s->term;
         }
@@ -102,19 +111,23 @@ static void correct_member(struct arena *a, Raftfs__MemberReport *m, const Raftf
 {
     const Raftfs__FollowerProgress *progress = find_progress(leader, m->id);
     bool is_unreachable = report_is(m->state, STATE_UNREACHABLE), is_unknown = report_is(m->state, STATE_UNKNOWN);
+    bool is_silent = is_unreachable || is_unknown;
+    bool is_unlisted = leader && leader->n_followers && !progress;
+    bool leader_sees_stuck = progress && progress->is_stuck;
+    bool reports_stuck = m->summary && m->summary->is_stuck;
     uint64_t match_index = progress ? progress->match_index : commit_index;
     uint64_t index = m->summary ? m->summary->applied_index : match_index;
 
     m->lag = commit_index > index ? commit_index - index : 0;
     m->slow_link_rate = progress ? progress->slow_link_rate : 0;
-    m->is_stuck = ((progress && progress->is_stuck) || (m->summary && m->summary->is_stuck)) && !PLANTED(stuck_reported_ok);
-    m->is_unheard = leader && leader->n_followers && !progress && m->summary && m->summary != leader;
-    if (progress && (is_unreachable || is_unknown || m->slow_link_rate)) {
+    m->is_stuck = (leader_sees_stuck || reports_stuck) && !PLANTED(stuck_reported_ok);
+    m->is_unheard = is_unlisted && m->summary && m->summary != leader;
+    if (progress && (is_silent || m->slow_link_rate)) {
         m->is_indirect = is_unreachable;
         m->state = report_text(a, STATE_UP);
-    } else if (!*m->name && (is_unreachable || is_unknown)) {
+    } else if (!*m->name && is_silent) {
         m->state = report_text(a, STATE_UNSTARTED);
-    } else if (is_unknown && leader && leader->n_followers) {
+    } else if (is_unknown && is_unlisted) {
         m->state = report_text(a, STATE_UNREACHABLE);
     }
 }
@@ -143,7 +156,9 @@ static bool is_commit_stuck(const Raftfs__ClusterReport *r)
     const Raftfs__MemberReport *leader = report_find_member(r, r->leader);
     unsigned with_space = 0;
 
-    if (!leader || !leader->summary || !leader->summary->is_commit_stuck || PLANTED(stuck_reported_ok))
+    if (!leader || !leader->summary)
+        return false;
+    if (!leader->summary->is_commit_stuck || PLANTED(stuck_reported_ok))
         return false;
     for (size_t i = 0; i < r->n_members; i++)
         with_space += is_voter(r->members[i]) && !is_full(r, r->members[i]);
@@ -259,7 +274,9 @@ static bool check_leaderless(const struct subject *s)
     bool is_unheard = s->member->is_unheard && !report_is(s->report->leader, s->report->reporter);
 
     buf_append_text(s->detail, *s->summary->leader ? "its responses do not arrive" : "");
-    return s->report->has_quorum && s->member->summary && (!*s->summary->leader || is_unheard);
+    if (!s->report->has_quorum || !s->member->summary)
+        return false;
+    return !*s->summary->leader || is_unheard;
 }
 
 static bool check_link(const struct subject *s)
@@ -371,7 +388,9 @@ static bool check_version(const struct subject *s)
     const Raftfs__MemberReport *reporter = report_find_member(s->report, s->report->reporter);
 
     buf_append_text(s->detail, s->summary->version);
-    return s->member->summary && reporter && reporter->summary && !report_is(s->summary->version, reporter->summary->version);
+    if (!s->member->summary || !reporter || !reporter->summary)
+        return false;
+    return !report_is(s->summary->version, reporter->summary->version);
 }
 
 static bool check_learner(const struct subject *s)
@@ -509,7 +528,10 @@ static bool has_successor(const Raftfs__ClusterReport *r, const Raftfs__MemberRe
             continue;
         for (size_t j = 0; j < r->n_members; j++) {
             const Raftfs__MemberReport *m = r->members[j];
-            votes += m != leader && keeps_up(r, m) && reaches(candidate, m) && reaches(m, candidate);
+            if (m == leader || !keeps_up(r, m))
+                continue;
+            if (reaches(candidate, m) && reaches(m, candidate))
+                votes++;
         }
         if (votes >= quorum_of(r))
             return true;
@@ -542,15 +564,28 @@ void report_judge_members(Raftfs__ClusterReport *r)
 
 /* ---- checks of the machines ---- */
 
+/* A member has no name until it has started. */
+static bool is_on_machine(const Raftfs__MemberReport *m, const char *name, const char *address)
+{
+    if (*m->name)
+        return report_is(m->name, name);
+    return m->n_peer_urls && strstr(m->peer_urls[0], address);
+}
+
 /* A member has no name until its first start. */
 static bool has_member_for(const Raftfs__ClusterReport *r, const char *name, const char *address)
 {
     for (size_t i = 0; i < r->n_members; i++) {
         const Raftfs__MemberReport *m = r->members[i];
-        if (*m->name ? report_is(m->name, name) : m->n_peer_urls && strstr(m->peer_urls[0], address))
+        if (is_on_machine(m, name, address))
             return true;
     }
     return false;
+}
+
+static bool machine_has_problem(const Raftfs__MachineReport *m)
+{
+    return m->is_overdue || m->is_stranded || m->is_missing || m->has_replaced_ca || m->lacks_removed_keys;
 }
 
 void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char *name, const Raftfs__MachineRecord *record,
@@ -569,7 +604,7 @@ void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char 
     keep_earliest(&r->certificate_expiry_time, record->expires_s);
     if (!m.is_overdue)
         keep_earliest(&r->renewed_expiry_time, record->expires_s);
-    if (!m.is_overdue && !m.is_stranded && !m.is_missing && !m.has_replaced_ca && !m.lacks_removed_keys)
+    if (!machine_has_problem(&m))
         return;
     m.name = report_text(a, name);
     r->machines = field_grow(a, r->machines, r->n_machines);
@@ -638,7 +673,8 @@ static bool lacks_signer(const Raftfs__ClusterReport *r)
 {
     for (size_t i = 0; i < r->n_members; i++) {
         const Raftfs__MemberReport *m = r->members[i];
-        if (is_voter(m) && is_up(m) && !(m->summary && m->summary->lacks_signer))
+        bool may_have_signer = !m->summary || !m->summary->lacks_signer;
+        if (is_voter(m) && is_up(m) && may_have_signer)
             return false;
     }
     return r->machine_count && r->has_quorum;

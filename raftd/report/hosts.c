@@ -2,6 +2,7 @@
 #include "raftd/report/hosts.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/cleanup.h"
 #include "common/escape.h"
@@ -34,7 +35,7 @@ static char *copy_escaped(struct arena *a, struct slice name, size_t bytes_max)
 {
     CLEANUP(buf_fini) struct buf text = {0};
 
-    escape_name(slice_of(name.data, name.len < bytes_max ? name.len : bytes_max), &text);
+    escape_name(slice_of(name.data, MIN(name.len, bytes_max)), &text);
     return report_text(a, buf_text(&text));
 }
 
@@ -108,8 +109,13 @@ static bool is_outdated(const struct host_tally *t, const struct report *r)
 
 bool host_tally_needs_files(const struct host_tally *t, const struct report *r)
 {
-    return t->tree && !t->is_deleted && !was_failing(r) && !report_has_seen(r, t->tree) && !r->candidate && r->seen_rev > 0 &&
-           (!r->cluster_id || r->cluster_id == t->tree->cluster_id);
+    if (!t->tree || t->is_deleted)
+        return false;
+    if (was_failing(r) || r->candidate)
+        return false;
+    if (r->cluster_id && r->cluster_id != t->tree->cluster_id) /* its revisions mean nothing here */
+        return false;
+    return r->seen_rev > 0 && !report_has_seen(r, t->tree);
 }
 
 void host_tally_add(struct host_tally *t, struct slice name, const struct report *r, bool is_alive, bool has_same_files)
@@ -125,6 +131,7 @@ void host_tally_add(struct host_tally *t, struct slice name, const struct report
         [TALLY_UNKNOWN] = !t->tree,
     };
     struct host_group *worst = &t->groups[TALLY_APPLIED];
+    bool may_lack_files = !t->is_deleted && !has_same_files;
 
     for (unsigned state = TALLY_APPLIED; state-- > 0;) {
         if (!applies[state])
@@ -132,7 +139,7 @@ void host_tally_add(struct host_tally *t, struct slice name, const struct report
         worst = &t->groups[state];
         add_affected(t->arena, &worst->affected, name);
     }
-    if (!is_alive && !t->is_deleted && !has_same_files && is_outdated(t, r))
+    if (!is_alive && may_lack_files && is_outdated(t, r))
         add_affected(t->arena, &t->outdated, name);
     if (worst->count < HOSTS_LISTED_MAX)
         worst->listed[worst->count] = describe_host(t->arena, name, r, is_alive);

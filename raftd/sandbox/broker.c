@@ -201,7 +201,9 @@ void broker_adopt(void)
     long sock = text ? strtol(text, NULL, 10) : 0;
     struct stat st;
 
-    if (sock > STDERR_FILENO && sock <= INT_MAX && fstat((int)sock, &st) == 0 && S_ISSOCK(st.st_mode))
+    if (sock <= STDERR_FILENO || sock > INT_MAX)
+        return;
+    if (fstat((int)sock, &st) == 0 && S_ISSOCK(st.st_mode))
         use_socket((int)sock);
 }
 

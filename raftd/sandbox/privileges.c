@@ -74,10 +74,10 @@ static uint64_t capabilities_for_ports(const struct conf *conf)
 {
     if (has_privileged_port(&conf->listen_metrics))
         return 1ULL << CAP_NET_BIND_SERVICE;
-    return has_privileged_port(&conf->listen_client) || has_privileged_port(&conf->listen_client_http) ||
-                   has_privileged_port(&conf->listen_peer)
-               ? 1ULL << CAP_NET_BIND_SERVICE
-               : 0;
+    if (has_privileged_port(&conf->listen_client) || has_privileged_port(&conf->listen_client_http) ||
+        has_privileged_port(&conf->listen_peer))
+        return 1ULL << CAP_NET_BIND_SERVICE;
+    return 0;
 }
 
 /*
@@ -132,10 +132,11 @@ static enum status make_directory(const char *path, const struct account *user, 
     bool ok;
     int fd;
 
-    if (mkdir(path, 0700) < 0)
-        return errno == EEXIST || errno == ENOENT
-                   ? ST_OK
-                   : error_set(ret_error, ST_IO, "%s: cannot create the data directory: %s", path, strerror(errno));
+    if (mkdir(path, 0700) < 0) {
+        if (errno == EEXIST || errno == ENOENT)
+            return ST_OK;
+        return error_set(ret_error, ST_IO, "%s: cannot create the data directory: %s", path, strerror(errno));
+    }
     fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     ok = fd >= 0 && fchown(fd, user->uid, user->gid) == 0;
     if (!ok)
@@ -143,6 +144,16 @@ static enum status make_directory(const char *path, const struct account *user, 
     if (fd >= 0)
         close(fd);
     return ok ? ST_OK : ST_IO;
+}
+
+/* The user ID comes last, because changing the groups needs root. */
+static bool set_ids(const struct account *user)
+{
+    int result = user->name ? initgroups(user->name, user->gid) : setgroups(1, &user->gid);
+
+    if (result != 0)
+        return false;
+    return setresgid(user->gid, user->gid, user->gid) == 0 && setresuid(user->uid, user->uid, user->uid) == 0;
 }
 
 /*
@@ -153,10 +164,11 @@ static bool switch_user(const struct account *user, uint64_t needed)
 {
     int death_signal = 0;
 
-    return prctl(PR_GET_PDEATHSIG, &death_signal) == 0 && prctl(PR_SET_KEEPCAPS, 1) == 0 &&
-           (user->name ? initgroups(user->name, user->gid) : setgroups(1, &user->gid)) == 0 &&
-           setresgid(user->gid, user->gid, user->gid) == 0 && setresuid(user->uid, user->uid, user->uid) == 0 &&
-           keep_capabilities(needed) && prctl(PR_SET_PDEATHSIG, death_signal) == 0 && prctl(PR_SET_DUMPABLE, 1) == 0;
+    if (prctl(PR_GET_PDEATHSIG, &death_signal) != 0 || prctl(PR_SET_KEEPCAPS, 1) != 0)
+        return false;
+    if (!set_ids(user))
+        return false;
+    return keep_capabilities(needed) && prctl(PR_SET_PDEATHSIG, death_signal) == 0 && prctl(PR_SET_DUMPABLE, 1) == 0;
 }
 
 static enum status become_user(const struct conf *conf, struct account *user, struct error *ret_error)

@@ -129,7 +129,9 @@ static void add_links(struct sandbox_paths *paths, const char *path, bool is_fil
     char target[PATH_MAX], *copy = mem_text(path);
 
     for (char *prefix = copy; !is_root(prefix) && strcmp(prefix, ".") != 0; prefix = dirname(prefix), is_file = false) {
-        if (!*links_left || !read_link(prefix, target) || (!is_file && leads_to_top_level(prefix)))
+        if (!*links_left || !read_link(prefix, target))
+            continue;
+        if (!is_file && leads_to_top_level(prefix))
             continue;
         --*links_left;
         add_parent(paths, prefix, 0);
@@ -206,7 +208,11 @@ static int check_tree_entry(const char *path, const struct stat *st, int flag, s
 {
     (void)st;
     (void)ftw;
-    return flag == FTW_DNR || (flag != FTW_SL && is_denied(path, flag == FTW_D ? R_OK | W_OK | X_OK : R_OK | W_OK));
+    if (flag == FTW_DNR)
+        return true;
+    if (flag == FTW_SL)
+        return false;
+    return is_denied(path, flag == FTW_D ? R_OK | W_OK | X_OK : R_OK | W_OK);
 }
 
 const char *sandbox_paths_find_denied(const struct sandbox_paths *paths)

@@ -13,14 +13,22 @@ static void on_accept(void *arg, int fd)
     grpc_server_accept_on(l->server, fd, &l->port);
 }
 
+static bool has_same_address(const struct url *a, const struct url *b)
+{
+    if (a->is_unix != b->is_unix)
+        return false;
+    if (a->is_unix)
+        return strcmp(a->path, b->path) == 0;
+    return a->port == b->port && strcmp(a->host, b->host) == 0;
+}
+
 /* Returns whether the list also has the URL's address with the other scheme. */
 static bool has_both_schemes(const struct conf_urls *urls, const struct url *url)
 {
     for (unsigned i = 0; i < urls->count; i++) {
         const struct url *other = &urls->list[i];
 
-        if (other->tls != url->tls && other->is_unix == url->is_unix &&
-            (url->is_unix ? strcmp(other->path, url->path) == 0 : other->port == url->port && strcmp(other->host, url->host) == 0))
+        if (other->tls != url->tls && has_same_address(other, url))
             return true;
     }
     return false;

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 
 #include "auth/jwt.h"
@@ -125,7 +126,7 @@ static void open_server(struct client_transport *c, struct grpc_server_options *
     options->grown_fn = on_grown;
     g->loop = options->loop;
     g->server = c->grpc = grpc_server_new(options);
-    g->limits.memory_bytes = c->owner->memory_bytes < MEMORY_BYTES_MIN ? MEMORY_BYTES_MIN : c->owner->memory_bytes;
+    g->limits.memory_bytes = MAX(c->owner->memory_bytes, MEMORY_BYTES_MIN);
     g->limits.message_bytes = options->message_bytes_max;
     memory_guard_start(g);
 }

@@ -2,6 +2,7 @@
 #include "raftd/server/memory_guard.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -14,7 +15,7 @@
 
 static uint64_t larger(uint64_t a, uint64_t b)
 {
-    return a > b ? a : b;
+    return MAX(a, b);
 }
 
 static uint64_t excess(uint64_t bytes, uint64_t limit)

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/cleanup.h"
@@ -426,7 +427,7 @@ static void start_threads(struct node_owner *o)
 
 static size_t at_most(size_t bytes, uint64_t max)
 {
-    return bytes < max ? bytes : max;
+    return MIN(bytes, max);
 }
 
 static struct node_bounds bounds_of(const struct memory_plan *memory)

@@ -17,9 +17,10 @@
 static void on_key_changed(void *arg, const struct mvcc_kv *kv, bool is_delete)
 {
     struct state *s = arg;
+    bool has_steps = s->move || s->commit;
 
     /* A backup or snapshot between two steps needs the leases that match the committed keys. */
-    if ((s->move || s->commit) && (kv->lease || leases_owner(&s->leases, kv->key)))
+    if (has_steps && (kv->lease || leases_owner(&s->leases, kv->key)))
         lease_view_freeze(s);
     if (is_delete)
         lease_note_delete(s, kv->key);

@@ -190,7 +190,9 @@ static void forecast_command(struct state *s, const struct command *c, struct ar
     const ProtobufCMessage *request;
     struct apply_result result = {0};
 
-    if (!row || !row->changes_cluster || !command_is_enabled(s, row) || command_is_blocked(s, row))
+    if (!row || !row->changes_cluster)
+        return;
+    if (!command_is_enabled(s, row) || command_is_blocked(s, row))
         return;
     request = command_decode(row, arena, c->payload);
     s->kind = c->kind;

@@ -201,8 +201,11 @@ bool api_hides_lease(struct api *a, int64_t id)
     struct chunk_table_cursor place = lease_keys(leases, id);
     struct slice key;
 
-    return lease_next_key(leases, id, &place, &key) && family_of(key) && staging_is_records(key) &&
-           !lease_next_key(leases, id, &place, &key);
+    if (!lease_next_key(leases, id, &place, &key))
+        return false;
+    if (!family_of(key) || !staging_is_records(key))
+        return false;
+    return !lease_next_key(leases, id, &place, &key); /* it is the only key */
 }
 
 enum status api_may_list_leases(struct api *a, struct access_request *q)
@@ -300,12 +303,22 @@ enum status api_may_read_role(struct api *a, struct access_request *q)
 
 bool api_rechecks_denial(const struct api_method *row, bool is_local)
 {
-    return !row->refuse && !is_local && !(row->flags & METHOD_STREAMS) && !row->on_cancel;
+    bool is_long_lived = row->flags & METHOD_STREAMS || row->on_cancel;
+
+    return !row->refuse && !is_local && !is_long_lived;
 }
 
 enum status api_identify_caller(struct api *a, struct grpc_call *call, bool is_new)
 {
     return api_method_of(call)->may == api_may_anyone ? ST_OK : api_identify(a, call, is_new);
+}
+
+/* A probe expects to be denied, and a denial that will be checked again is not final. */
+static bool should_log_denial(const struct api_method *row, const struct access_request *q, bool is_new)
+{
+    if (q->is_probe)
+        return false;
+    return !is_new || !api_rechecks_denial(row, q->is_local);
 }
 
 enum status api_authorize(struct api *a, struct grpc_call *call, struct slice message, bool is_new, bool *ret_is_local)
@@ -318,7 +331,7 @@ enum status api_authorize(struct api *a, struct grpc_call *call, struct slice me
     if (row->may == api_may_anyone || !auth_is_on(node_auth(a->node)))
         return ST_OK;
     st = row->may(a, &q);
-    if (st == ST_PERMISSION_DENIED && !q.is_probe && !(is_new && api_rechecks_denial(row, q.is_local)))
+    if (st == ST_PERMISSION_DENIED && should_log_denial(row, &q, is_new))
         denial_log(a, row, &q);
     buf_fini(&q.missing);
     arena_reset(&a->arena);

@@ -25,7 +25,8 @@ static void append_key(struct slice key, struct buf *out)
 {
     for (size_t i = 0; i < key.len && i < KEY_SHOWN_BYTES; i++) {
         uint8_t byte = key.data[i];
-        if (byte > ' ' && byte < 0x7f && byte != '"' && byte != '\\')
+        bool is_visible = byte > ' ' && byte < 0x7f;
+        if (is_visible && byte != '"' && byte != '\\')
             buf_append_byte(out, byte);
         else
             buf_printf(out, "\\%03o", byte);
@@ -56,6 +57,11 @@ void denial_note_lease(struct access_request *q, enum auth_right right, int64_t 
                right == AUTH_WRITE ? ", or its ownership" : "");
 }
 
+static bool is_at_or_below(struct slice key, struct slice name)
+{
+    return slice_has_prefix(key, name) && (key.len == name.len || key.data[name.len] == '/');
+}
+
 /* Returns whether one of the user's permissions is on the file `name`, or on keys below the directory `name`. */
 static bool leads_to_permission(const struct auth *auth, const struct principal *who, struct slice name)
 {
@@ -67,8 +73,7 @@ static bool leads_to_permission(const struct auth *auth, const struct principal 
         const struct auth_role *role = auth_find_role(auth, slice_of_text(user->roles[i]));
         for (size_t k = 0; role && k < role->count; k++) {
             struct slice key = role->permissions[k].key;
-            if (role->permissions[k].right != AUTH_WRITE && slice_has_prefix(key, name) &&
-                (key.len == name.len || key.data[name.len] == '/'))
+            if (role->permissions[k].right != AUTH_WRITE && is_at_or_below(key, name))
                 return true;
         }
     }
@@ -107,7 +112,9 @@ static bool is_about_parent(const struct auth *auth, const struct principal *who
 
     if (span->point)
         return attributes_stamp_owner(span->from, &directory, &component) || (use == KEYS_READ && signature_is_key(span->from));
-    return use == KEYS_READ && !span->open && slice_has_prefix(span->to, span->from) && leads_to_permission(auth, who, span->to);
+    if (use != KEYS_READ || span->open)
+        return false;
+    return slice_has_prefix(span->to, span->from) && leads_to_permission(auth, who, span->to);
 }
 
 struct command_denial {

@@ -12,8 +12,11 @@ static bool is_range_of_one(struct slice key, struct slice end, struct slice beg
 {
     size_t len = key.len - 1;
 
-    if (key.len < begin.len + 2 || end.len != key.len || !slice_has_prefix(key, begin) || memcmp(key.data, end.data, len) != 0 ||
-        key.data[len - 1] != '/' || key.data[len] != last || end.data[len] != last + 1)
+    if (key.len < begin.len + 2 || !slice_has_prefix(key, begin))
+        return false;
+    if (key.data[len - 1] != '/' || key.data[len] != last)
+        return false;
+    if (end.len != key.len || memcmp(key.data, end.data, len) != 0 || end.data[len] != last + 1)
         return false;
     *ret_directory = slice_of(key.data + begin.len, len - begin.len);
     return true;
@@ -22,9 +25,10 @@ static bool is_range_of_one(struct slice key, struct slice end, struct slice beg
 static bool find_directory(const Etcdserverpb__RangeRequest *r, struct slice *ret_directory)
 {
     struct slice key = slice_of_field(r->key), end = slice_of_field(r->range_end);
+    bool has_filter = r->min_mod_revision || r->max_mod_revision || r->min_create_revision || r->max_create_revision;
+    bool shapes_response = r->authors || r->delimiter.len || r->sort_target;
 
-    if (r->authors || r->delimiter.len || r->sort_target || r->min_mod_revision || r->max_mod_revision || r->min_create_revision ||
-        r->max_create_revision)
+    if (has_filter || shapes_response)
         return false;
     if (!end.len && r->keys_only && staging_is_lock(key))
         return staging_parse(key, ret_directory);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <uthash.h>
 
 #include "common/codec.h"
@@ -348,7 +349,9 @@ static bool may_start_heavy(const struct limiter *l, const struct limiter_client
     bool is_last_writer = memcmp(&c->name, &l->last_writer, sizeof c->name) == 0;
     bool has_rivals = now_ns < (is_last_writer ? l->other_writer_until_ns : l->last_writer_until_ns);
 
-    return !c->held[SHARE_HEAVY] && c->forwarded_until_ns <= now_ns && (c->paused_until_ns <= now_ns || !has_rivals);
+    if (c->held[SHARE_HEAVY] || c->forwarded_until_ns > now_ns) /* one at a time */
+        return false;
+    return c->paused_until_ns <= now_ns || !has_rivals;
 }
 
 /* Searches the whole heap, which has one element for each client whose heavy writes wait. */
@@ -489,7 +492,7 @@ void limiter_charge_work(struct limiter *l, const struct principal *who, int64_t
     latest_ns = now_ns + refill_ns(r->requests_burst ? r->requests_burst : r->requests, r->requests) + DEBT_NS_MAX;
     if (*full_ns < latest_ns) {
         consume(full_ns, requests, r->requests, now_ns);
-        *full_ns = *full_ns < latest_ns ? *full_ns : latest_ns;
+        *full_ns = MIN(*full_ns, latest_ns);
     }
     client_settle(l, c, now_ns);
 }

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -66,9 +67,10 @@ void rate_limit_on_apply_step(struct limiter *l, struct applied_work *w, const s
     if (w->index != step->index)
         *w = (struct applied_work){.index = step->index};
     /* A full batch counts as a request however fast the machine is. */
-    w->work_ns += step->is_last || step->took_ns > WORK_REQUEST_NS ? step->took_ns : WORK_REQUEST_NS;
-    if (!step->is_last || !step->command->principal.len || step->command->kind == COMMAND_TOKENS ||
-        !principal_decode(step->command->principal, &who))
+    w->work_ns += step->is_last ? step->took_ns : MAX(step->took_ns, WORK_REQUEST_NS);
+    if (!step->is_last || step->command->kind == COMMAND_TOKENS)
+        return;
+    if (!step->command->principal.len || !principal_decode(step->command->principal, &who))
         return;
     limiter_charge_work(l, &who, w->work_ns / WORK_REQUEST_NS, now_ns);
     limiter_on_write(l, &who, node_pause_ns(w->work_ns), now_ns);
@@ -82,8 +84,11 @@ bool rate_limit_admit_commit(struct limiter *l, const struct command *c, int64_t
 
     if (PLANTED(admitted_commit_blocks) && principal_decode(c->principal, &who))
         return limiter_start_forwarded(l, &who, 0, INT64_MAX, now_ns);
-    return !c->principal.len || !principal_decode(c->principal, &who) || who.rollback_rev ||
-           limiter_start_forwarded(l, &who, c->request, now_ns + PAUSE_NS_MAX, now_ns);
+    if (!c->principal.len || !principal_decode(c->principal, &who))
+        return true;
+    if (who.rollback_rev) /* rollbacks bypass the limiter */
+        return true;
+    return limiter_start_forwarded(l, &who, c->request, now_ns + PAUSE_NS_MAX, now_ns);
 }
 
 void api_on_apply_step(struct api *a, const struct node_apply_step *step)

@@ -2,6 +2,7 @@
 #include "raftd/api/core/reply.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/limits.h"
@@ -100,7 +101,7 @@ size_t api_response_budget(const struct api *a)
 {
     size_t bytes = node_client_bytes(a->node) / 6;
 
-    return bytes < RESPONSE_BYTES_MAX / 2 ? bytes : RESPONSE_BYTES_MAX / 2;
+    return MIN(bytes, RESPONSE_BYTES_MAX / 2);
 }
 
 bool api_has_response_budget(const struct api *a)

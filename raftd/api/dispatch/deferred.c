@@ -542,6 +542,7 @@ void api_propose_then(struct api *a, struct grpc_call *call, const struct propos
     unsigned cost = write_cost_estimate(a, p);
     bool is_heavy = cost >= HEAVY_WRITE_KEYS;
     struct mvcc_prefetch *missing = is_heavy ? NULL : prefetcher_plan_proposal(&a->prefetcher, p);
+    bool is_quick = !missing && !is_heavy;
     struct proposal counted = *p;
     struct deferred_call *w;
 
@@ -549,7 +550,7 @@ void api_propose_then(struct api *a, struct grpc_call *call, const struct propos
     counted.lasts &= !is_heavy; /* a heavy write can outlive its call, which holds the request */
     if (!is_heavy)              /* many writes of moderate cost make the node busy, as many operations do */
         counted.operations += cost;
-    if (!missing && !is_heavy && !must_wait_for_space(a, call) && !must_wait_for_node(a, call)) {
+    if (is_quick && !must_wait_for_space(a, call) && !must_wait_for_node(a, call)) {
         propose(a, call, &counted, &a->write.arena, false, then_fn);
         return;
     }

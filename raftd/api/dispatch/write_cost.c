@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/api/dispatch/write_cost.h"
 
+#include <sys/param.h>
+
 #include "proto/tree.pb-c.h"
 #include "raftd/state/commands/command_table.h"
 #include "raftd/state/kv/kv_compare.h"
@@ -75,12 +77,13 @@ static void count_delete(struct estimate *e, const Etcdserverpb__DeleteRangeRequ
 /* A limit ends the walk only if every key is returned, in key order. Counting the current keys needs no walk. */
 static void count_range(struct estimate *e, const Etcdserverpb__RangeRequest *r)
 {
-    bool walks_all = r->revision || r->sort_target || r->sort_order || r->min_mod_revision || r->max_mod_revision ||
-                     r->min_create_revision || r->max_create_revision || r->delimiter.len;
+    bool has_filter = r->min_mod_revision || r->max_mod_revision || r->min_create_revision || r->max_create_revision;
+    bool is_rearranged = r->sort_target || r->sort_order || r->delimiter.len;
+    bool walks_all = r->revision || has_filter || is_rearranged;
 
     if (walks_all || !r->count_only)
         count_query(e, (struct mvcc_query){.span = mvcc_span_of(bytes_of(&r->key), bytes_of(&r->range_end)),
-                                           .rev = r->revision > 0 ? r->revision : 0,
+                                           .rev = MAX(r->revision, 0),
                                            .limit = walks_all ? 0 : r->limit});
 }
 

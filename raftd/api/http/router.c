@@ -26,11 +26,17 @@ static void route_page(struct api *a, struct http_call *call, const struct http_
         page_serve(call, request, slice_behind(path, strlen("/ui")));
 }
 
+static bool writes_keys(const struct http_request *request, struct slice path, bool is_key)
+{
+    if (is_key)
+        return slice_is(request->method, "PUT") || slice_is(request->method, "DELETE");
+    return slice_is(path, "kv/put") || slice_is(path, "kv/txn") || slice_is(path, "kv/deleterange");
+}
+
 /* Responds and returns false if the request writes keys, and has a header that raftd cannot honor. */
 static bool admit_write(struct http_call *call, const struct http_request *request, struct slice path, bool is_key)
 {
-    bool is_write = is_key ? slice_is(request->method, "PUT") || slice_is(request->method, "DELETE")
-                           : slice_is(path, "kv/put") || slice_is(path, "kv/txn") || slice_is(path, "kv/deleterange");
+    bool is_write = writes_keys(request, path, is_key);
     const char *why = NULL;
     enum http_status status = is_write ? write_headers_check(request, is_key, &why) : HTTP_OK;
 

@@ -53,17 +53,31 @@ static const char *check_format(const struct slice *headers)
 }
 
 /* RFC 9110 13.1.4: If-Match overrides If-Unmodified-Since. */
+static bool depends_on_date(const struct slice *headers)
+{
+    if (headers[HTTP_HEADER_IF_UNMODIFIED_SINCE].data && !headers[HTTP_HEADER_IF_MATCH].data)
+        return true;
+    return headers[HTTP_HEADER_IF_MODIFIED_SINCE].data && !headers[HTTP_HEADER_IF_NONE_MATCH].data;
+}
+
 static const char *check_conditions(const struct slice *headers, bool has_etags)
 {
-    bool has_date = (headers[HTTP_HEADER_IF_UNMODIFIED_SINCE].data && !headers[HTTP_HEADER_IF_MATCH].data) ||
-                    (headers[HTTP_HEADER_IF_MODIFIED_SINCE].data && !headers[HTTP_HEADER_IF_NONE_MATCH].data);
+    bool has_date = depends_on_date(headers);
+    bool has_match = headers[HTTP_HEADER_IF_MATCH].data || headers[HTTP_HEADER_IF_NONE_MATCH].data;
+    bool is_conditional = has_date || has_match || headers[HTTP_HEADER_IF].data;
 
-    if (!has_etags &&
-        (has_date || headers[HTTP_HEADER_IF].data || headers[HTTP_HEADER_IF_MATCH].data || headers[HTTP_HEADER_IF_NONE_MATCH].data))
+    if (is_conditional && !has_etags)
         return "the gateway does not support conditional headers; use a compare in kv/txn";
     if (headers[HTTP_HEADER_IF].data)
         return "the If header of WebDAV is not supported; use If-Match with the key's ETag";
     return has_date ? "a write cannot depend on a date; use If-Match with the key's ETag" : NULL;
+}
+
+static bool is_partial_write(const struct http_request *request)
+{
+    if (request->headers[HTTP_HEADER_RANGE].data)
+        return true;
+    return request->headers[HTTP_HEADER_CONTENT_RANGE].data && !write_headers_range_bytes(request);
 }
 
 enum http_status write_headers_check(const struct http_request *request, bool has_etags, const char **ret_why)
@@ -72,7 +86,7 @@ enum http_status write_headers_check(const struct http_request *request, bool ha
     const char *format = check_format(headers), *why = format ? format : check_conditions(headers, has_etags);
 
     /* RFC 9110 14.5 requires status 400 for a partial PUT. */
-    if (!why && (headers[HTTP_HEADER_RANGE].data || (headers[HTTP_HEADER_CONTENT_RANGE].data && !write_headers_range_bytes(request))))
+    if (!why && is_partial_write(request))
         why = "a partial or resumed write is not supported; send the whole value, without Content-Range or Range";
     if (!why && headers[HTTP_HEADER_METHOD_OVERRIDE].data && !slice_equal(headers[HTTP_HEADER_METHOD_OVERRIDE], request->method))
         why = "X-HTTP-Method-Override is not supported; send the request with that method";

@@ -91,7 +91,9 @@ static void removal_free(struct removal *l)
 /* An invalid request, such as one with too long a key, stays invalid. Only the auth revision is new in each attempt. */
 static bool is_final(enum status st)
 {
-    return st == ST_OK || st == ST_PERMISSION_DENIED || (status_grpc_code(st) == GRPC_INVALID_ARGUMENT && st != ST_AUTH_OLD_REVISION);
+    if (st == ST_OK || st == ST_PERMISSION_DENIED)
+        return true;
+    return status_grpc_code(st) == GRPC_INVALID_ARGUMENT && st != ST_AUTH_OLD_REVISION;
 }
 
 static void on_removed(void *arg, enum status st, struct slice result)
@@ -282,7 +284,9 @@ struct search {
 static bool visit_key(const struct mvcc_kv *kv, void *arg)
 {
     struct search *s = arg;
-    bool better = s->oldest ? !s->found || kv->create_rev < s->found : kv->create_rev < s->below && kv->create_rev > s->found;
+    bool is_oldest = !s->found || kv->create_rev < s->found;
+    bool is_nearest_below = kv->create_rev < s->below && kv->create_rev > s->found;
+    bool better = s->oldest ? is_oldest : is_nearest_below;
 
     if (better) {
         s->found = kv->create_rev;

@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 
 #include "auth/auth.h"
@@ -227,7 +228,7 @@ static void on_read(void *arg, enum status st, struct slice response)
 static struct login *login_new(struct api *a, struct grpc_call *call, const Etcdserverpb__Credentials *r)
 {
     size_t name_len = r->name.len <= PRINCIPAL_NAME_BYTES_MAX ? r->name.len : PRINCIPAL_NAME_BYTES_MAX + 1;
-    size_t password_len = r->password.len < PASSWORD_BYTES_MAX ? r->password.len : PASSWORD_BYTES_MAX;
+    size_t password_len = MIN(r->password.len, PASSWORD_BYTES_MAX);
     struct login *l = mem_zero(sizeof *l + name_len + 1 + password_len);
 
     l->pending.cancel_fn = login_cancel;

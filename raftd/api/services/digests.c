@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* raftfs.Tree/Digests (proto/tree.proto). A call reads one batch, like the first one of a long Range, and keeps no state. */
+#include <sys/param.h>
+
 #include "net/tls/digest.h"
 #include "proto/view.h"
 #include "proto/wire.h"
@@ -59,7 +61,7 @@ static void answer(struct api *a, struct grpc_call *call, struct slice message)
 
     INVARIANT(r != NULL); /* it was decoded before */
     q.span = mvcc_span_of(bytes_of(&r->key), bytes_of(&r->range_end));
-    q.rev = r->revision > 0 ? r->revision : 0;
+    q.rev = MAX(r->revision, 0);
     q.min_mod = r->min_mod_revision;
     arena_reset(&a->arena); /* the span points into the message */
     if (api_should_prefetch(a) && api_defer_for_prefetch(a, call, message, mvcc_prefetch_add(NULL, node_store(a->node), &q), answer))

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -61,7 +62,9 @@ static enum status create_file(struct etcd_spool *s, int *fd)
     const char *path = s->all->path;
 
     *fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    return *fd >= 0 && unlink(path) == 0 ? ST_OK : fail_with_errno(s);
+    if (*fd < 0 || unlink(path) != 0)
+        return fail_with_errno(s);
+    return ST_OK;
 }
 
 static enum status check_progress(void *arg, struct error *ret_error)
@@ -123,7 +126,7 @@ static enum status run_convert(struct etcd_spool *s)
 
 static enum status run_read(struct etcd_spool *s)
 {
-    size_t len = s->size - s->offset < PART_BYTES ? s->size - s->offset : PART_BYTES;
+    size_t len = MIN(s->size - s->offset, PART_BYTES);
     enum status st = bolt_read_at(s->snapshot_fd, s->offset, buf_reserve(&s->bytes, len), len, &s->error);
 
     buf_commit(&s->bytes, len);

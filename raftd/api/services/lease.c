@@ -237,7 +237,9 @@ static bool is_listed(const struct listing *l, int64_t id)
 {
     const struct lease *lease = l->user ? leases_find(node_leases(l->api->node), id) : NULL;
 
-    return l->user ? lease && lease->user == l->user : !api_hides_lease(l->api, id);
+    if (l->user)
+        return lease && lease->user == l->user;
+    return !api_hides_lease(l->api, id);
 }
 
 static void list_batch(void *arg)

@@ -57,6 +57,12 @@ static void encode_attribute_change(struct event_encoder *encoder, struct buf *o
     wire_bool(out, EVENT_KEEPS_ATTRIBUTES, is_kept);
 }
 
+/* Reserved keys start with NUL. */
+static bool updates_ordinary_key(const struct mvcc_kv *kv)
+{
+    return kv->create_rev != kv->mod_rev && kv->key.len && kv->key.data[0];
+}
+
 static void encode_event(struct event_encoder *encoder, struct buf *out, unsigned format, const struct mvcc_event *e)
 {
     unsigned extras = format & ~(unsigned)(WANTS_PREV | WANTS_NO_VALUES | WANTS_SMALL_VALUES);
@@ -84,7 +90,7 @@ static void encode_event(struct event_encoder *encoder, struct buf *out, unsigne
             kv_encode(out, EVENT_PREV, &prev, extras);
         encoder->is_unreadable |= st == ST_CORRUPT || st == ST_IO;
     }
-    if (extras & KV_ATTRIBUTES && !e->is_delete && kv.create_rev != kv.mod_rev && kv.key.len && kv.key.data[0])
+    if (extras & KV_ATTRIBUTES && !e->is_delete && updates_ordinary_key(&kv))
         encode_attribute_change(encoder, out, &kv);
     wire_close(out, opened);
 }

@@ -78,13 +78,18 @@ static bool can_send(const struct watch *w)
  */
 static bool flush_if_full(struct watch *w, const struct mvcc_event *e)
 {
+    const size_t fragment_bytes = FRAGMENT_BYTES_MAX - REQUEST_BYTES_MAX; /* leaves space for one more event */
     bool is_full = w->stream->unsent_bytes >= WATCH_QUEUE_BYTES_MAX;
     size_t bytes;
 
-    if (w->fragment ? w->stream->unsent_bytes <= FRAGMENT_BYTES_MAX - REQUEST_BYTES_MAX : !is_full || e->sub)
+    if (!w->fragment && (!is_full || e->sub))
         return false; /* the common case */
+    if (w->fragment && w->stream->unsent_bytes <= fragment_bytes)
+        return false;
     bytes = event_queue_bytes(&w->unsent);
-    if (!bytes || (w->fragment && !is_full && bytes <= FRAGMENT_BYTES_MAX - REQUEST_BYTES_MAX) || !can_send(w))
+    if (w->fragment && !is_full && bytes <= fragment_bytes)
+        return false;
+    if (!bytes || !can_send(w))
         return false;
     send_events(w, w->fragment);
     return true;
@@ -97,7 +102,9 @@ static bool on_event(void *watcher_arg, const struct mvcc_event *e)
     struct watch_stream *s;
     bool checks_call;
 
-    if ((e->is_delete ? w->no_delete : w->no_put) || w->api->watches->encoder.is_unreadable || watch_authorize(w) != ST_OK)
+    if (e->is_delete ? w->no_delete : w->no_put)
+        return true;
+    if (w->api->watches->encoder.is_unreadable || watch_authorize(w) != ST_OK)
         return true; /* an unauthorized watch is canceled shortly */
     if (e->kv.key.len + e->kv.value_len > SMALL_BYTES && !event_is_encoded(&w->api->watches->encoder, w->format, e) &&
         w->api->budget.event_bytes > node_client_bytes(w->api->node) / 2) {

@@ -19,8 +19,9 @@ enum { ROLE_NAME = 1, ROLE_PERMISSIONS = 2, PERMISSION_TYPE = 1, PERMISSION_KEY 
 /* Copies a bcrypt hash as the variant "$2b$", with which raftd accepts every password that etcd accepts (auth/password.h). */
 static bool copy_as_2b(struct slice hash, char ret_hash[PASSWORD_HASH_BYTES])
 {
-    if (hash.len != PASSWORD_HASH_BYTES - 1 || !slice_has_prefix(hash, slice_of_text("$2")) || memchr(hash.data, 0, hash.len) ||
-        !slice_is_utf8(hash))
+    if (hash.len != PASSWORD_HASH_BYTES - 1 || !slice_has_prefix(hash, slice_of_text("$2")))
+        return false;
+    if (memchr(hash.data, 0, hash.len) || !slice_is_utf8(hash))
         return false;
     *put_bytes((uint8_t *)ret_hash, hash.data, hash.len) = 0;
     ret_hash[HASH_VARIANT_AT] = 'b';

@@ -110,8 +110,9 @@ static bool track_key(struct converter *c, struct slice key, mvcc_rev rev, bool 
     int64_t old = key_owners_next(&c->keys, hash, &at);
     int64_t deleted = rev == compact_revision ? KEY_DELETED_AT_COMPACTION : KEY_UNKNOWN;
     int64_t new = is_deletion ? deleted : KEY_EXISTS;
+    bool may_be_compacted = rev <= compact_revision && old != KEY_DELETED_AT_COMPACTION;
 
-    if (is_deletion && old != KEY_EXISTS && (rev > compact_revision || old == KEY_DELETED_AT_COMPACTION))
+    if (is_deletion && old != KEY_EXISTS && !may_be_compacted)
         return false;
     if (old == new)
         return true;
@@ -126,8 +127,11 @@ static bool track_key(struct converter *c, struct slice key, mvcc_rev rev, bool 
 
 static bool put_is_valid(const Mvccpb__KeyValue *m, mvcc_rev rev)
 {
-    return m->mod_revision == rev && m->create_revision >= FIRST_REVISION && m->create_revision <= rev && m->version >= 1 &&
-           m->version <= ETCD_REVISION_MAX;
+    if (m->create_revision < FIRST_REVISION || m->create_revision > rev)
+        return false;
+    if (m->version < 1 || m->version > ETCD_REVISION_MAX)
+        return false;
+    return m->mod_revision == rev;
 }
 
 static enum status convert(struct converter *c, struct mvcc_position at, bool is_deletion, const Mvccpb__KeyValue *m,
@@ -135,10 +139,11 @@ static enum status convert(struct converter *c, struct mvcc_position at, bool is
 {
     struct etcd_history *h = c->history;
     struct mvcc_kv kv = {.key = slice_of(m->key.data, m->key.len), .mod_rev = at.main};
+    bool has_valid_numbers = at.main >= FIRST_REVISION && (is_deletion || put_is_valid(m, at.main));
 
     if (!kv.key.len && at.main <= h->compact_revision)
         return ST_OK;
-    if (!kv.key.len || at.main < FIRST_REVISION || (!is_deletion && !put_is_valid(m, at.main)))
+    if (!kv.key.len || !has_valid_numbers)
         return reject(at, "has an invalid key, revision or version", ret_error);
     if (m->key.len + m->value.len > RECORD_BYTES_MAX)
         return error_set(

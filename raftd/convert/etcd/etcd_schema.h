@@ -56,8 +56,9 @@ static inline bool etcd_revision_decode(struct slice bytes, struct mvcc_position
 {
     bool is_deletion = bytes.len == ETCD_REVISION_BYTES + 1 && bytes.data[ETCD_REVISION_BYTES] == 't';
 
-    if (bytes.len != ETCD_REVISION_BYTES + is_deletion || bytes.data[8] != '_' || get_be64(bytes.data) > ETCD_REVISION_MAX ||
-        get_be64(bytes.data + 9) > INT32_MAX)
+    if (bytes.len != ETCD_REVISION_BYTES + is_deletion || bytes.data[8] != '_')
+        return false;
+    if (get_be64(bytes.data) > ETCD_REVISION_MAX || get_be64(bytes.data + 9) > INT32_MAX)
         return false;
     *ret_at = (struct mvcc_position){(mvcc_rev)get_be64(bytes.data), (int64_t)get_be64(bytes.data + 9)};
     *ret_is_deletion = is_deletion;

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/param.h>
 
 #include "common/cleanup.h"
 #include "common/clock.h"
@@ -46,7 +47,7 @@ static enum status compute_digest(struct etcd_snapshot *s, uint64_t bytes, struc
     enum status st = ST_OK;
 
     for (uint64_t at = 0; st == ST_OK && at < bytes; at += HASH_STEP_BYTES) {
-        size_t len = bytes - at < HASH_STEP_BYTES ? bytes - at : HASH_STEP_BYTES;
+        size_t len = MIN(bytes - at, HASH_STEP_BYTES);
 
         st = bolt_read_at(s->fd, at, step, len, ret_error);
         if (st == ST_OK)
@@ -76,8 +77,9 @@ static enum status check_trailer(struct etcd_snapshot *s, bool skip_hash_check, 
     if (st != ST_OK)
         return st;
     s->hash = memcmp(trailer, s->digest, sizeof trailer) == 0 ? ETCD_HASH_VALID : ETCD_HASH_WRONG;
-    return s->hash == ETCD_HASH_VALID || skip_hash_check ? ST_OK
-                                                         : error_set(ret_error, ST_CORRUPT, "it does not match its SHA-256 checksum");
+    if (s->hash != ETCD_HASH_VALID && !skip_hash_check)
+        return error_set(ret_error, ST_CORRUPT, "it does not match its SHA-256 checksum");
+    return ST_OK;
 }
 
 enum status etcd_snapshot_open(struct etcd_snapshot *s, bool skip_hash_check, struct error *ret_error)
@@ -96,12 +98,16 @@ enum status etcd_snapshot_open(struct etcd_snapshot *s, bool skip_hash_check, st
     return explain(s, st, &why, ret_error);
 }
 
+static bool has_same_size_and_mtime(const struct stat *a, const struct stat *b)
+{
+    return a->st_size == b->st_size && a->st_mtim.tv_sec == b->st_mtim.tv_sec && a->st_mtim.tv_nsec == b->st_mtim.tv_nsec;
+}
+
 static enum status check_unchanged(const struct etcd_snapshot *s, struct error *ret_error)
 {
     struct stat now;
 
-    if (fstat(s->fd, &now) < 0 || now.st_size != s->stat.st_size || now.st_mtim.tv_sec != s->stat.st_mtim.tv_sec ||
-        now.st_mtim.tv_nsec != s->stat.st_mtim.tv_nsec)
+    if (fstat(s->fd, &now) < 0 || !has_same_size_and_mtime(&now, &s->stat))
         return error_set(ret_error, ST_IO, "the file changed while it was being read");
     return ST_OK;
 }
@@ -191,13 +197,20 @@ static enum status read_metadata(struct etcd_snapshot *s, struct etcd_contents *
 
 /* ---- leases ---- */
 
+static bool is_valid_lease(const Raftfs__Etcd__Lease *m, struct slice key)
+{
+    if (!m->id || key.len != 8 || get_be64(key.data) != (uint64_t)m->id)
+        return false;
+    return m->ttl > 0 && m->ttl <= LEASE_TTL_S_MAX;
+}
+
 /* As in etcd, a lease starts with its full TTL unless it has a checkpoint. The table's clock stays at 0. */
 static enum status on_lease(void *arg, struct slice key, struct slice value, struct error *ret_error)
 {
     Raftfs__Etcd__Lease *m = raftfs__etcd__lease__unpack(NULL, value.len, value.data);
     enum status st = ST_CORRUPT;
 
-    if (m && m->id && key.len == 8 && get_be64(key.data) == (uint64_t)m->id && m->ttl > 0 && m->ttl <= LEASE_TTL_S_MAX) {
+    if (m && is_valid_lease(m, key)) {
         bool is_checkpointed = m->remaining_ttl > 0 && m->remaining_ttl <= m->ttl;
         struct lease lease = {.id = m->id,
                               .ttl_s = m->ttl,

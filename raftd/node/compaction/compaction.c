@@ -50,7 +50,9 @@ static void note_compaction(struct node *n, mvcc_rev rev)
     c->is_unsettled = false;
     for (unsigned i = 0; i < WRITE_MARKS; i++) {
         const struct write_mark *m = &c->marks[i];
-        if (m->revision && m->revision <= rev && (!c->is_unsettled || m->bytes > c->bytes_at_compaction)) {
+        if (!m->revision || m->revision > rev)
+            continue;
+        if (!c->is_unsettled || m->bytes > c->bytes_at_compaction) {
             c->bytes_at_compaction = m->bytes;
             c->is_unsettled = true;
         }
@@ -87,8 +89,9 @@ void compaction_on_applied(struct node *n)
 bool compaction_is_reclaiming(const struct node *n)
 {
     const struct compaction *c = n->compaction;
+    bool has_file_work = c->is_writing || c->removals || n->disk->checkpoint.is_requested;
 
-    return c->is_reclaiming || c->is_writing || c->removals || n->disk->checkpoint.is_requested || mvcc_has_to_trim(n->state.store);
+    return c->is_reclaiming || has_file_work || mvcc_has_to_trim(n->state.store);
 }
 
 /* ---- automatic compaction ---- */
@@ -282,8 +285,11 @@ static void on_written(struct node *n, struct node_job *job)
 /* The live size is not measured while writes wait for a checkpoint: records are larger in memory than in a segment. */
 static bool can_measure_live_size(const struct node *n)
 {
-    return n->compaction->is_unsettled && !(node_is_freeing_space(n) && storage_has_to_seal(n)) &&
-           (mvcc_is_trimmed(n->state.store) || PLANTED(held_counts_as_alive));
+    if (!n->compaction->is_unsettled)
+        return false;
+    if (node_is_freeing_space(n) && storage_has_to_seal(n))
+        return false;
+    return mvcc_is_trimmed(n->state.store) || PLANTED(held_counts_as_alive);
 }
 
 /* Reclaiming also ends when the disk has no room for a rewrite. The history that then remains is not live data. */
@@ -349,7 +355,7 @@ static void queue_measurement(struct node *n, struct mvcc_weighing *w)
 
 static void reclaim_segments(struct node *n)
 {
-    struct mvcc_weighing *weighing;
+    struct mvcc_weighing *weighing = NULL;
     struct mvcc_rewrite *rewrite;
 
     if (n->compaction->is_writing || n->is_installing)
@@ -358,9 +364,11 @@ static void reclaim_segments(struct node *n)
     mvcc_set_room(n->state.store, space_free_bytes(n) / 2, n->disk->space.need > SPACE_PRESSURE_MAX / 2);
     rewrite = mvcc_rewrite_begin(n->state.store);
     n->disk->checkpoint.is_requested = !rewrite && mvcc_rewrite_awaits_seal(n->state.store);
-    weighing = rewrite || n->disk->checkpoint.is_requested ? NULL : mvcc_weigh_begin(n->state.store);
-    if (!rewrite && !weighing && !n->disk->checkpoint.is_requested && can_measure_live_size(n))
-        measure_live_size(n);
+    if (!rewrite && !n->disk->checkpoint.is_requested) {
+        weighing = mvcc_weigh_begin(n->state.store);
+        if (!weighing && can_measure_live_size(n))
+            measure_live_size(n);
+    }
     n->compaction->is_writing = rewrite || weighing;
     n->compaction->is_reclaiming = n->compaction->is_reclaiming && (n->compaction->is_writing || n->disk->checkpoint.is_requested);
     if (rewrite)

@@ -100,7 +100,9 @@ static void discard_costly_hashes(struct node *n)
     for (unsigned i = 0; i < KEPT_HASHES_MAX; i++) {
         struct kept_hash *k = &all->list[i];
         bool waits_long = k != all->current && n->now_ns - k->compacted_ns >= WAITING_NS;
-        if (is_unfinished(k) && (waits_long || n->disk->space.need || k->hasher.value_bytes > k->value_bytes_max))
+        if (!is_unfinished(k))
+            continue;
+        if (waits_long || n->disk->space.need || k->hasher.value_bytes > k->value_bytes_max)
             discard(n, k);
     }
 }

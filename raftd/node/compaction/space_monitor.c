@@ -1,5 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Free space, the quota and the NOSPACE alarm. */
+/*
+ * Free space, the quota and the NOSPACE alarm. measure() moves a member between three states:
+ *
+ *     normal     Writes are accepted. Growing pressure (node_space.need) compacts history early.
+ *     freeing    The pressure is at its maximum (makes_room). Writes wait until the history up to full_rev is reclaimed.
+ *     short      Freeing did not help, or cannot (is_short). Writes that need space are rejected, and the alarm is raised.
+ *
+ * A member is "full" in the last two states. A checkpoint is "starved" if it found no space and waits for a retry.
+ */
 #include "raftd/node/compaction/space_monitor.h"
 
 #include <stdlib.h>
@@ -22,6 +30,7 @@
 #define MEASURE_INTERVAL_NS (10 * NS_PER_MS) /* a measurement visits all segments */
 #define STUCK_NS (4 * NS_PER_S)              /* below the request timeout */
 #define BACKLOG_FACTOR 2u                    /* the reserve covers memtables of this many times their size */
+#define RECOVERY_PARTS 8u                    /* a shortage ends this fraction away from its limit, so that the alarm does not flap */
 #define INDEX_RELIEF_PARTS 64u               /* history that takes less than this fraction of the index's limit stays */
 
 static struct wal_space disk_space(const struct node *n)
@@ -47,18 +56,28 @@ static bool is_freeing_space(const struct node *n)
 
 /* ---- messages ---- */
 
+static bool fits_while_full(struct node *n, const struct raft_entry *e, const struct command *c)
+{
+    const struct command_row *row = command_row_of(c->kind);
+
+    if (!row)
+        return false;
+    if (row->is_vital)
+        return true;
+    return space_log_has_room(n, e->len) && !space_is_needed_by(n, row, c->payload);
+}
+
 static bool takes_entry(struct node *n, const struct raft_entry *e, bool is_full)
 {
-    const struct command_row *row;
     struct command c;
 
     if (!command_parse(e, &c))
         return true;
-    row = command_row_of(c.kind);
-    if (is_full && !(row && (row->is_vital || (space_log_has_room(n, e->len) && !space_is_needed_by(n, row, c.payload)))))
+    if (is_full && !fits_while_full(n, e, &c))
         return false;
-    return c.kind != COMMAND_COMMIT || !n->options.admit_commit_fn || n->last_status.role != RAFT_LEADER ||
-           n->options.admit_commit_fn(n->options.arg, &c);
+    if (c.kind != COMMAND_COMMIT || n->last_status.role != RAFT_LEADER)
+        return true;
+    return !n->options.admit_commit_fn || n->options.admit_commit_fn(n->options.arg, &c);
 }
 
 /* Drops the entries that do not fit or are not admitted. Their senders treat them as lost. */
@@ -97,8 +116,10 @@ static bool is_worth_waiting(const struct node *n)
 
     if (!n->options.compacts_under_pressure || n->disk->space.is_short || n->disk->checkpoint.starved)
         return false;
+    if (compaction_is_reclaiming(n) || storage_has_to_seal(n))
+        return true;
     raft_get_status(n->raft, &st);
-    return compaction_is_reclaiming(n) || storage_has_to_seal(n) || n->disk->log.unstored_bytes || st.applied < st.hard.commit;
+    return n->disk->log.unstored_bytes || st.applied < st.hard.commit;
 }
 
 static bool has_space_for(struct node *n, uint64_t bytes)
@@ -107,9 +128,11 @@ static bool has_space_for(struct node *n, uint64_t bytes)
 
     if (!space_log_has_room(n, bytes))
         return false;
-    if (!n->disk->checkpoint.starved && !is_freeing_space(n))
-        return true;
-    return store_stats(n).memtable_bytes / (is_freeing_space(n) ? BACKLOG_FACTOR : SPACE_BACKLOG_FACTOR) < limit;
+    if (is_freeing_space(n))
+        return store_stats(n).memtable_bytes / BACKLOG_FACTOR < limit;
+    if (n->disk->checkpoint.starved)
+        return store_stats(n).memtable_bytes / SPACE_BACKLOG_FACTOR < limit;
+    return true;
 }
 
 enum status space_step(struct node *n, const struct raft_message *m)
@@ -122,7 +145,9 @@ enum status space_step(struct node *n, const struct raft_message *m)
         return raft_step(n->raft, m);
     if (m->type == RAFT_MSG_PROPOSE)
         return step_proposal(n, m, is_full);
-    if ((is_full && !has_space_for(n, bytes)) || (s->taken_bytes + bytes > s->intake_bytes && is_worth_waiting(n)))
+    if (is_full && !has_space_for(n, bytes))
+        return ST_NO_SPACE;
+    if (s->taken_bytes + bytes > s->intake_bytes && is_worth_waiting(n))
         return ST_NO_SPACE;
     s->taken_bytes += bytes;
     return raft_step(n->raft, m);
@@ -130,10 +155,21 @@ enum status space_step(struct node *n, const struct raft_message *m)
 
 /* ---- measuring ---- */
 
+static uint64_t minus(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+/* Returns the size of the live data at which a member that exceeded its quota recovers. */
+static uint64_t quota_recovery_bytes(const struct node *n)
+{
+    return n->options.quota_bytes - n->options.quota_bytes / RECOVERY_PARTS;
+}
+
 /* Returns the free space at which a member that was short recovers. */
 static uint64_t enough_bytes(const struct node *n)
 {
-    return n->options.space_low_bytes + n->options.space_low_bytes / 8;
+    return n->options.space_low_bytes + n->options.space_low_bytes / RECOVERY_PARTS;
 }
 
 static bool is_low(const struct node *n)
@@ -143,18 +179,13 @@ static bool is_low(const struct node *n)
 
 static uint64_t left_bytes(const struct node *n)
 {
-    uint64_t free_bytes = space_free_bytes(n);
-
-    return free_bytes > n->options.space_low_bytes ? free_bytes - n->options.space_low_bytes : 0;
+    return minus(space_free_bytes(n), n->options.space_low_bytes);
 }
 
 /* Subtracts the memtables, which are large while writes outrun checkpoints and still need space in a segment. */
 static uint64_t left_for_writes(const struct node *n)
 {
-    uint64_t left = left_bytes(n);
-    struct mvcc_stats stats = store_stats(n);
-
-    return left > stats.memtable_bytes ? left - stats.memtable_bytes : 0;
+    return minus(left_bytes(n), store_stats(n).memtable_bytes);
 }
 
 static uint64_t unapplied_bytes(const struct node *n)
@@ -178,7 +209,7 @@ static void measure_intake(struct node *n)
     uint64_t free_bytes = space_free_bytes(n), kept;
 
     kept = n->options.space_low_bytes / SPACE_CLEARING_PART + store_stats(n).memtable_bytes;
-    s->intake_bytes = free_bytes > kept ? (free_bytes - kept) / SPACE_WRITE_COPIES : 0;
+    s->intake_bytes = minus(free_bytes, kept) / SPACE_WRITE_COPIES;
     s->taken_bytes = unapplied_bytes(n);
 }
 
@@ -198,8 +229,10 @@ uint64_t node_available_bytes(const struct node *n)
     uint64_t used, quota, left = left_bytes(n), of_quota;
 
     node_get_sizes(n, &used, &quota);
-    of_quota = quota > used ? quota - used : 0;
-    return n->disk->space.is_short || space_cluster_is_short(n) ? 0 : MIN(left, of_quota);
+    of_quota = minus(quota, used);
+    if (n->disk->space.is_short || space_cluster_is_short(n))
+        return 0;
+    return MIN(left, of_quota);
 }
 
 uint64_t node_disk_floor_bytes(const struct node *n)
@@ -207,11 +240,6 @@ uint64_t node_disk_floor_bytes(const struct node *n)
     struct mvcc_stats stats = store_stats(n);
 
     return enough_bytes(n) + stats.memtable_bytes + space_pressure_onset(stats.disk_bytes + stats.memtable_bytes);
-}
-
-static uint64_t minus(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
 }
 
 static void add_pressure(struct node_space *s, unsigned pressure, bool compaction_helps)
@@ -234,11 +262,14 @@ static void measure_disk_pressure(struct node *n, uint64_t used, uint64_t histor
     bool is_full = space_is_short_on_disk(n) || n->disk->checkpoint.starved;
     uint64_t total = left < UINT64_MAX - used ? left + used : UINT64_MAX;
     unsigned pressure = is_full ? SPACE_PRESSURE_MAX : space_pressure_percent(left, total);
+    uint64_t reclaimable;
 
-    if (pressure && missing <= used) /* otherwise even an empty store would leave too little, and writes need not wait */
-        add_pressure(s, pressure,
-                     space_pressure_is_relieved(history_bytes, left, least) &&
-                         history_bytes + mvcc_dead_bytes(n->state.store) + store_stats(n).memtable_bytes >= missing);
+    if (!pressure)
+        return;
+    if (missing > used) /* even an empty store would leave too little, and writes need not wait */
+        return;
+    reclaimable = history_bytes + mvcc_dead_bytes(n->state.store) + store_stats(n).memtable_bytes;
+    add_pressure(s, pressure, space_pressure_is_relieved(history_bytes, left, least) && reclaimable >= missing);
 }
 
 /* When nothing is left, any compaction is worthwhile, because it also measures the live data (compaction.alive_bytes). */
@@ -277,7 +308,9 @@ static void measure_pressure(struct node *n)
 
 mvcc_rev space_history_end(const struct node *n)
 {
-    return n->disk->space.is_short && !space_cluster_is_short(n) ? n->disk->space.full_rev : mvcc_revision(n->state.store);
+    bool is_short_alone = n->disk->space.is_short && !space_cluster_is_short(n);
+
+    return is_short_alone ? n->disk->space.full_rev : mvcc_revision(n->state.store);
 }
 
 /*
@@ -288,8 +321,11 @@ static bool is_rechecking_quota(const struct node *n)
 {
     const struct node_space *s = &n->disk->space;
 
-    return s->is_quota_used_up && (n->compaction->is_unsettled || s->was_unsettled) && n->now_ns - s->settled_ns < STUCK_NS &&
-           !space_cluster_is_short(n);
+    if (!s->is_quota_used_up)
+        return false;
+    if (!n->compaction->is_unsettled && !s->was_unsettled)
+        return false;
+    return n->now_ns - s->settled_ns < STUCK_NS && !space_cluster_is_short(n);
 }
 
 bool node_is_freeing_space(const struct node *n)
@@ -300,9 +336,11 @@ bool node_is_freeing_space(const struct node *n)
 /* Returns whether the live data exceeds the quota. */
 static bool is_over_quota(const struct node *n)
 {
-    uint64_t quota = n->options.quota_bytes;
-
-    return quota && n->compaction->alive_bytes > (n->disk->space.is_quota_used_up ? quota - quota / 8 : quota);
+    if (!n->options.quota_bytes)
+        return false;
+    if (n->disk->space.is_quota_used_up)
+        return n->compaction->alive_bytes > quota_recovery_bytes(n);
+    return n->compaction->alive_bytes > n->options.quota_bytes;
 }
 
 /* alive_bytes is measured only when a compaction has been cleared up. Deletes and freed space make it out of date until then. */
@@ -339,6 +377,29 @@ static bool is_space_freed(const struct node *n)
     return compaction_is_settled(n) && !storage_has_to_seal(n);
 }
 
+/* Returns whether the writes since the last wait may have left enough history for another one. */
+static bool is_worth_freeing_again(struct node *n)
+{
+    uint64_t written_bytes = apply_bytes(n) - n->disk->space.went_on_bytes;
+
+    if (n->disk->space.is_short)
+        return false;
+    if (is_low(n) || n->disk->checkpoint.starved) /* the next write would be rejected */
+        return written_bytes > 0;
+    return written_bytes > space_in_flight_max(n);
+}
+
+/* The measurement may predate the deletes. Only one more wait, so that steady deletes cannot delay writes for ever. */
+static bool needs_second_wait(const struct node *n)
+{
+    const struct node_space *s = &n->disk->space;
+    bool has_waited_once = s->full_rev && !s->makes_room && !s->is_second_wait;
+
+    if (!has_waited_once || s->is_short)
+        return false;
+    return s->has_deletes && is_over_quota(n);
+}
+
 /*
  * Makes writes wait until history is compacted and checkpoints have caught up. The next measurement shows whether the live data fits;
  * writes then continue or are rejected. Later writes may have become history too, so writes wait again when that is worthwhile, and
@@ -347,8 +408,6 @@ static bool is_space_freed(const struct node *n)
 static void free_space_if_full(struct node *n)
 {
     struct node_space *s = &n->disk->space;
-    uint64_t since = apply_bytes(n) - s->went_on_bytes;
-    uint64_t enough = is_low(n) || n->disk->checkpoint.starved ? 0 : space_in_flight_max(n);
 
     if (s->need < SPACE_PRESSURE_MAX) {
         s->full_rev = 0;
@@ -356,11 +415,10 @@ static void free_space_if_full(struct node *n)
     } else if (s->makes_room) {
         s->makes_room = !is_space_freed(n);
         s->went_on_bytes = apply_bytes(n);
-    } else if (!s->full_rev || (!s->is_short && since > enough)) {
+    } else if (!s->full_rev || is_worth_freeing_again(n)) {
         begin_freeing_space(n, false);
     }
-    /* The measurement may predate the deletes. Only one more wait, so that steady deletes cannot delay writes for ever. */
-    if (s->full_rev && !s->makes_room && !s->is_short && s->has_deletes && !s->is_second_wait && is_over_quota(n))
+    if (needs_second_wait(n))
         begin_freeing_space(n, true);
 }
 
@@ -390,8 +448,8 @@ static uint64_t missing_bytes(struct node *n)
     if (enough < stats.frozen_bytes)
         enough = stats.frozen_bytes;
     if (is_over_quota(n))
-        return n->compaction->alive_bytes - (n->options.quota_bytes - n->options.quota_bytes / 8);
-    return space.free_bytes < enough ? enough - space.free_bytes : 0;
+        return n->compaction->alive_bytes - quota_recovery_bytes(n);
+    return minus(enough, space.free_bytes);
 }
 
 /* `why` is NULL if there is enough space. */
@@ -444,9 +502,12 @@ static void propose_alarm(struct node *n)
 {
     const struct member *me = members_find(&n->state.members, n->options.member_id);
     Etcdserverpb__AlarmRequest r = ETCDSERVERPB__ALARM_REQUEST__INIT;
-    bool is_needed = n->disk->space.is_short && me && (!me->is_replica || PLANTED(replica_raises_alarm));
+    bool is_needed;
 
-    if (!me || me->no_space == is_needed || n->disk->space.alarm_asked || !n->last_status.leader)
+    if (!me || n->disk->space.alarm_asked || !n->last_status.leader)
+        return;
+    is_needed = n->disk->space.is_short && (!me->is_replica || PLANTED(replica_raises_alarm));
+    if (me->no_space == is_needed)
         return;
     r.action = is_needed ? ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE : ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
     r.memberid = me->id;
@@ -460,7 +521,11 @@ static void transfer_leadership(struct node *n)
 {
     const struct member *me = members_find(&n->state.members, n->options.member_id);
 
-    if (n->disk->space.is_short && me && (me->no_space || n->applying->awaits_flush) && space_has_quorum(n))
+    if (!n->disk->space.is_short || !me)
+        return;
+    if (!me->no_space && !n->applying->awaits_flush)
+        return;
+    if (space_has_quorum(n))
         transfer_offer_lead(n, true);
 }
 

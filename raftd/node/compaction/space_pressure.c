@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/node/compaction/space_pressure.h"
 
+#include <sys/param.h>
+
 #include "common/limits.h"
 
 #define LAST_PART 4 /* pressure starts in the last quarter, or the last GIVING_WAY_BYTES_MAX */
@@ -9,7 +11,7 @@
 
 unsigned space_pressure_percent(uint64_t left, uint64_t all)
 {
-    uint64_t part = all / LAST_PART < GIVING_WAY_BYTES_MAX ? all / LAST_PART : GIVING_WAY_BYTES_MAX;
+    uint64_t part = MIN(all / LAST_PART, GIVING_WAY_BYTES_MAX);
 
     return left >= part ? 0 : SPACE_PRESSURE_MAX - (unsigned)(left * SPACE_PRESSURE_MAX / part);
 }

@@ -111,8 +111,13 @@ bool advance_can_renew_leases(const struct node *n)
     const struct raft_status st = status_of(n);
     bool is_stuck = st.role == RAFT_LEADER ? is_renewal_stuck(n, &st) : n->advance->leader_flags & LEADER_RENEWS_NO_LEASES;
 
-    return raft_has_contact(n->raft, LEASE_CLOCK_GAP_TICKS) && st.hard.term == n->state.leases.term &&
-           (!is_stuck || PLANTED(lease_counts_stuck)) && !members_is_corrupt(&n->state.members);
+    if (!raft_has_contact(n->raft, LEASE_CLOCK_GAP_TICKS))
+        return false;
+    if (st.hard.term != n->state.leases.term)
+        return false;
+    if (is_stuck && !PLANTED(lease_counts_stuck))
+        return false;
+    return !members_is_corrupt(&n->state.members);
 }
 
 /* ---- messages ---- */

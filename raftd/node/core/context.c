@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Accessors of the node, its calls to the owner, and jobs for the storage thread. */
+#include <sys/param.h>
+
 #include "common/clock.h"
 #include "common/planted.h"
 #include "raftd/node/core/advance.h"
@@ -148,7 +150,7 @@ size_t node_response_bytes_max(const struct node *n)
 {
     size_t bytes = node_client_bytes(n) / 3 * 2;
 
-    return bytes < RESPONSE_BYTES_MAX ? bytes : RESPONSE_BYTES_MAX;
+    return MIN(bytes, RESPONSE_BYTES_MAX);
 }
 
 /* Voters that are down count too. A learner or replica must not limit the cluster. */
@@ -160,7 +162,9 @@ static uint64_t smallest_voter_memory(const struct node *n)
     for (unsigned i = 0; i < m->count; i++) {
         const struct member *x = &m->list[i];
         uint64_t bytes = x->id == n->options.member_id ? n->options.memory_bytes : x->memory_bytes;
-        if (bytes && bytes < smallest && (PLANTED(budget_with_replicas) || (!x->is_replica && !members_is_learner(m, x->id))))
+        if (!bytes || bytes >= smallest)
+            continue;
+        if (PLANTED(budget_with_replicas) || (!x->is_replica && !members_is_learner(m, x->id)))
             smallest = bytes;
     }
     return smallest;
@@ -250,7 +254,9 @@ bool node_tell_voters(const struct node *n, raft_index index, const struct raft_
 
 bool version_is_persisted(const struct node *n, unsigned level)
 {
-    return !level || !n->options.level_fn || n->options.level_fn(n->options.arg, level) || PLANTED(level_kept_late);
+    if (!level || !n->options.level_fn)
+        return true;
+    return n->options.level_fn(n->options.arg, level) || PLANTED(level_kept_late);
 }
 
 /* A member without a name has not published its version yet, and does not count. */

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/node/core/free_space.h"
 
+#include <sys/param.h>
+
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/internal.h"
 
@@ -36,7 +38,7 @@ uint64_t node_command_disk(const struct node *n)
 uint64_t space_in_flight_max(const struct node *n)
 {
     uint64_t part = n->options.space_low_bytes / UNDER_WAY_PART;
-    uint64_t max = n->memory.queue_bytes / 4 < NODE_BUSY_BYTES ? n->memory.queue_bytes / 4 : NODE_BUSY_BYTES;
+    uint64_t max = MIN(n->memory.queue_bytes / 4, NODE_BUSY_BYTES);
 
     return part && part < max ? part : max;
 }

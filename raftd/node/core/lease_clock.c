@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/node/core/lease_clock.h"
 
+#include <sys/param.h>
+
 static int64_t skipped_at(const struct lease_clock *c, struct lease_clock_sample at)
 {
     int64_t stopped_ns = at.raw_ns - c->updated.raw_ns - c->gap_ns;
@@ -14,7 +16,7 @@ int64_t lease_clock_read(const struct lease_clock *c, struct lease_clock_sample 
 {
     int64_t value_ns = at.now_ns - skipped_at(c, at);
 
-    return value_ns > c->value_ns ? value_ns : c->value_ns; /* now_ns is cached, so raw_ns can show a stop first */
+    return MAX(value_ns, c->value_ns); /* now_ns is cached, so raw_ns can show a stop first */
 }
 
 void lease_clock_update(struct lease_clock *c, struct lease_clock_sample at, bool has_quorum)

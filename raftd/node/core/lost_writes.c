@@ -58,7 +58,10 @@ void lost_writes_on_applied(struct node *n, raft_term term, const struct node_re
     bool is_ours = own && own->list == &n->requests->offered;
     struct node_request *r;
 
-    while ((r = TAILQ_FIRST(&n->requests->offered)) && r != own && (is_ours || r->term < term + PLANTED(offered_too_soon))) {
+    while ((r = TAILQ_FIRST(&n->requests->offered)) && r != own) {
+        bool is_overtaken = is_ours || r->term < term + PLANTED(offered_too_soon);
+        if (!is_overtaken)
+            break;
         if (r->change)
             changes_ask_again(n, r);
         else
@@ -89,8 +92,9 @@ static void on_fence(void *arg, enum status st, struct slice answer)
 void lost_writes_on_tick(struct node *n)
 {
     const struct node_request *oldest = TAILQ_FIRST(&n->requests->offered);
+    bool is_overdue = oldest && n->now_ns - oldest->taken_ns >= FENCE_NS;
 
-    if (!oldest || n->now_ns - oldest->taken_ns < FENCE_NS || n->requests->is_fencing || !n->last_status.leader)
+    if (!is_overdue || n->requests->is_fencing || !n->last_status.leader)
         return;
     n->requests->is_fencing = true;
     /* An empty transaction changes nothing. It may be lost too, or the latency may be high, so each retry gets twice the time. */

@@ -47,7 +47,7 @@ static enum age age_of(const struct retention *r, const struct retention_history
  */
 static mvcc_rev find_expired(const struct retention *r, const struct retention_history *h, mvcc_rev last, int64_t wall_ns)
 {
-    mvcc_rev first = h->compact_rev > 1 ? h->compact_rev : 1, expired = 0, old = first, end = first;
+    mvcc_rev first = MAX(h->compact_rev, 1), expired = 0, old = first, end = first;
     enum age age = AGE_UNKNOWN;
 
     while (end < last && age != AGE_RETAINED) {

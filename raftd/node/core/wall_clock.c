@@ -29,8 +29,9 @@ void wall_clock_add_sample(struct wall_clock *w, uint64_t id, int64_t remote_ns,
 {
     struct wall_clock_row *row;
 
-    if (!is_plausible(remote_ns) || !is_plausible(sent_ns) || !is_plausible(wall_ns) || wall_ns < sent_ns ||
-        wall_ns - sent_ns > ROUND_TRIP_NS_MAX)
+    if (!is_plausible(remote_ns) || !is_plausible(sent_ns) || !is_plausible(wall_ns))
+        return;
+    if (wall_ns < sent_ns || wall_ns - sent_ns > ROUND_TRIP_NS_MAX)
         return;
     row = row_of(w, id);
     if (row)
@@ -81,9 +82,15 @@ static int64_t median(const struct wall_clock *w)
     return llabs(low) < llabs(high) ? low : high;
 }
 
+/* A correction starts and ends at different offsets, so that it does not flap. */
+static int64_t tolerance_ns(const struct wall_clock *w)
+{
+    return w->correction_ns ? RIGHT_NS : WRONG_NS;
+}
+
 void wall_clock_update(struct wall_clock *w)
 {
     int64_t off = wall_clock_has_enough_samples(w) ? median(w) : 0;
 
-    w->correction_ns = llabs(off) > (w->correction_ns ? RIGHT_NS : WRONG_NS) ? off : 0;
+    w->correction_ns = llabs(off) > tolerance_ns(w) ? off : 0;
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/node/disk/commit_mark.h"
 
+#include <sys/param.h>
+
 #include "common/planted.h"
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/disk/disk.h"
@@ -31,7 +33,7 @@ static const struct raft_entry *find_entry(const struct raft_options *o, raft_in
 static raft_index proven_commit(const struct node *n, const struct raft_options *o, raft_index applied)
 {
     const struct commit_mark *mark = &n->options.commit_mark;
-    raft_index index = mark->index > applied ? mark->index : applied;
+    raft_index index = MAX(mark->index, applied);
     const struct raft_entry *next;
 
     /* A checkpoint after the mark knows about later changes of the voters, whose marks a power failure may have lost. */
@@ -70,17 +72,23 @@ static bool needs_mark(const struct node *n, const struct raft_entry *e)
     return c.origin == n->options.member_id && !(written->is_only_voter && written->term == e->term);
 }
 
+static bool leads_in_term(const struct node *n, raft_term term)
+{
+    struct raft_status st;
+
+    raft_get_status(n->raft, &st);
+    return st.role == RAFT_LEADER && st.hard.term == term;
+}
+
 bool commit_mark_delays(struct node *n, const struct raft_entry *e, const struct raft_entry *last)
 {
     struct commit_mark *writing = &n->commit_marks->writing;
-    struct raft_status st;
 
     if (!needs_mark(n, e))
         return false;
     if (writing->index)
         return true;
-    raft_get_status(n->raft, &st);
-    if (is_only_voter(n) && st.role == RAFT_LEADER && e->term == st.hard.term && e->type == RAFT_ENTRY_NORMAL)
+    if (is_only_voter(n) && leads_in_term(n, e->term) && e->type == RAFT_ENTRY_NORMAL)
         *writing = (struct commit_mark){.index = e->index, .term = e->term, .is_only_voter = true};
     else
         *writing = (struct commit_mark){.index = last->index, .term = last->term};

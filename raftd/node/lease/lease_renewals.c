@@ -316,8 +316,9 @@ static bool has_renewal(struct slice rows)
 static void receive_requests(struct node *n, raft_id from, struct slice rows)
 {
     struct lease_batch *q;
+    bool is_well_formed = rows.len && rows.len % ROW_BYTES == 0 && rows.len <= ROWS_MAX * ROW_BYTES;
 
-    if (!lessor_is_primary(n) || !rows.len || rows.len % ROW_BYTES || rows.len > ROWS_MAX * ROW_BYTES || n->requests->stopping)
+    if (!lessor_is_primary(n) || !is_well_formed || n->requests->stopping)
         return; /* the sender retries */
     protect_leases(n, rows);
     if (n->lessor->questions >= MESSAGES_MAX)

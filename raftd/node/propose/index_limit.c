@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/node/propose/index_limit.h"
 
+#include <sys/param.h>
+
 #include "proto/staging.h"
 #include "raftd/node/internal.h"
 #include "raftd/state/auth/index_growth.h"
@@ -11,12 +13,12 @@
 
 static uint64_t lower(uint64_t a, uint64_t b)
 {
-    return a < b ? a : b;
+    return MIN(a, b);
 }
 
 static uint64_t higher(uint64_t a, uint64_t b)
 {
-    return a > b ? a : b;
+    return MAX(a, b);
 }
 
 static uint64_t minus(uint64_t a, uint64_t b)
@@ -34,7 +36,9 @@ static struct index_bytes allowance(const struct node *n, const struct principal
 {
     uint64_t limit = node_voter_plan(n).index_bytes, reserve = limit / 2, used = node_index_bytes(n), left = minus(limit, used);
     uint64_t after_compaction = lower(minus(limit, node_live_index_bytes(n)), minus(limit + reserve - reserve / REPAIR_PARTS, used));
-    uint64_t user = who ? index_user(who) : 0, extra = who && who->rollback_rev ? reserve / REPAIR_PARTS : 0;
+    uint64_t user = who ? index_user(who) : 0;
+    bool is_rollback = who && who->rollback_rev;
+    uint64_t extra = is_rollback ? reserve / REPAIR_PARTS : 0;
     struct principal author = {.user = extra ? author_user(who->rollback_author) : slice_of(NULL, 0),
                                .auth_revision = auth_revision(&n->state.auth)};
     const uint8_t *row = chunk_table_get(&n->reserve_users, slice_of(&user, sizeof user));
@@ -93,12 +97,24 @@ enum status index_limit_check(struct node *n, const struct principal *who, const
 
     if (p->kind == COMMAND_LEASE_GRANT) { /* locks and staged commits need leases, so a grant is a repair unless leases fill the index */
         bool is_repair = LEASE_MEMORY_FACTOR * n->state.leases.bytes < node_voter_plan(n).index_bytes;
-        return (is_repair ? allowance(n, who).repairs : allowance(n, who).new_keys) ? ST_OK : ST_INDEX_FULL;
+        struct index_bytes left = allowance(n, who);
+        uint64_t left_bytes = is_repair ? left.repairs : left.new_keys;
+        return left_bytes ? ST_OK : ST_INDEX_FULL;
     }
     if (n->state.members.level >= LEVEL_0_5 || !may_reach_limit(n, p) || allowance(n, NULL).new_keys)
         return ST_OK;
     s = search_keys(n, p);
-    return s.may_add_key && !(s.names_lock && allowance(n, NULL).repairs) ? ST_INDEX_FULL : ST_OK;
+    if (s.names_lock && allowance(n, NULL).repairs)
+        return ST_OK;
+    return s.may_add_key ? ST_INDEX_FULL : ST_OK;
+}
+
+/* Rollbacks and locks must still work when other new keys are refused. */
+static bool counts_new_keys_as_repairs(struct node *n, const struct principal *who, const struct proposal *p)
+{
+    if (who && who->rollback_rev)
+        return true;
+    return p->kind != COMMAND_PUT && search_keys(n, p).names_lock;
 }
 
 void index_limit_set_ceilings(struct node *n, const struct principal *who, const struct proposal *p, struct node_request *r)
@@ -113,7 +129,7 @@ void index_limit_set_ceilings(struct node *n, const struct principal *who, const
             command_set_budget(r->entry, lower(left.new_keys, node_command_memory(n)), node_command_disk(n));
         return;
     }
-    if ((who && who->rollback_rev) || (p->kind != COMMAND_PUT && search_keys(n, p).names_lock))
+    if (counts_new_keys_as_repairs(n, who, p))
         left.new_keys = left.repairs;
     left.new_keys += n->state.members.index_growth;
     left.repairs += n->state.members.index_growth;

@@ -40,8 +40,11 @@ bool node_has_capacity(const struct node *n, bool is_vital)
 
     if (is_vital)
         return n->requests->waiting < b->pending_max / 2 && n->requests->queued_bytes < b->uncommitted_bytes_max / 2;
-    return n->requests->waiting < NODE_BUSY_REQUESTS && n->requests->queued_bytes < space_in_flight_share(n) &&
-           n->requests->queued_operations < NODE_BUSY_OPERATIONS && apply_lag(n) <= b->apply_lag_max / 2;
+    if (n->requests->waiting >= NODE_BUSY_REQUESTS || n->requests->queued_operations >= NODE_BUSY_OPERATIONS)
+        return false;
+    if (n->requests->queued_bytes >= space_in_flight_share(n))
+        return false;
+    return apply_lag(n) <= b->apply_lag_max / 2;
 }
 
 enum status node_propose(struct node *n, const struct principal *who, enum command_kind kind, struct slice payload, int64_t deadline_ns,
@@ -67,14 +70,26 @@ static size_t payload_bytes_max(const struct node *n, const struct proposal *p)
     return kv_request_bytes_max(&n->options.limits) + (is_chunk ? STAGING_EXTRA_BYTES : 0);
 }
 
+static bool is_overloaded(const struct node *n)
+{
+    const struct node_bounds *bounds = &n->options.bounds;
+
+    if (n->requests->waiting >= bounds->pending_max && !PLANTED(requests_unbounded))
+        return true;
+    if (n->requests->queued_bytes > bounds->uncommitted_bytes_max || stall_is_log_full(n))
+        return true;
+    /* As in etcd, writes are also rejected while the commit index is too far ahead of the applied index. */
+    return apply_lag(n) > bounds->apply_lag_max && !PLANTED(apply_lag_unbounded);
+}
+
 enum status node_submit_proposal(struct node *n, const struct principal *who, const struct proposal *p, int64_t deadline_ns,
                                  node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
-    const struct node_bounds *bounds = &n->options.bounds;
     const struct command_row *row = command_row_of(p->kind);
     struct node_request *r;
     bool is_early = row && !command_is_enabled(&n->state, row);
-    enum status st = row && (!is_early || version_is_upcoming(n, row->since)) ? space_admit(n, row, p->payload) : ST_UNKNOWN_METHOD;
+    bool is_supported = row && (!is_early || version_is_upcoming(n, row->since));
+    enum status st = is_supported ? space_admit(n, row, p->payload) : ST_UNKNOWN_METHOD;
 
     lessor_expire_due(n);
     if (n->requests->stopping)
@@ -82,15 +97,14 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
     if (p->payload.len > payload_bytes_max(n, p))
         return ST_REQUEST_TOO_LARGE;
     RETURN_IF_ERROR(st);
+    if (command_is_blocked(&n->state, row))
+        return ST_CORRUPT_CLUSTER;
     /* A diverged replica stops no other member, but would compute the response from its own store. */
-    if (command_is_blocked(&n->state, row) || (!row->is_vital && node_is_corrupt(n) && !PLANTED(replica_diverged_writes)))
+    if (!row->is_vital && node_is_corrupt(n) && !PLANTED(replica_diverged_writes))
         return ST_CORRUPT_CLUSTER;
     if (n->applying->lacks_memory && !row->is_vital)
         return ST_MEMBER_TOO_SMALL;
-    /* As in etcd, writes are also rejected while the commit index is too far ahead of the applied index. */
-    if ((n->requests->waiting >= bounds->pending_max && !PLANTED(requests_unbounded)) ||
-        n->requests->queued_bytes > bounds->uncommitted_bytes_max || stall_is_log_full(n) ||
-        (apply_lag(n) > bounds->apply_lag_max && !PLANTED(apply_lag_unbounded)))
+    if (is_overloaded(n))
         return ST_TOO_MANY_REQUESTS;
     RETURN_IF_ERROR(index_limit_check(n, who, p));
     RETURN_IF_ERROR(apply_foresee(n, who, p));

@@ -242,6 +242,13 @@ static void roll_back(struct node *n, struct due_rollback *d)
 /* ---- scanning ---- */
 
 /* Users take turns in the circular order of their IDs. */
+static bool runs_before(const struct due_rollback *d, uint64_t user, int64_t deadline_ns, uint64_t next_user)
+{
+    if (user == d->user)
+        return deadline_ns < d->deadline_ns;
+    return user - next_user < d->user - next_user;
+}
+
 static void scan_key(void *arg, const struct mvcc_kv *kv, struct slice directory, int64_t seconds)
 {
     struct node *n = arg;
@@ -254,7 +261,7 @@ static void scan_key(void *arg, const struct mvcc_kv *kv, struct slice directory
         n->rollback->first_deadline_ns = deadline_ns;
     if (deadline_ns > clocks_now(n) && !PLANTED(rollback_runs_early))
         return;
-    if (!buf_len(&d->key) || (user == d->user ? deadline_ns < d->deadline_ns : user - next_user < d->user - next_user)) {
+    if (!buf_len(&d->key) || runs_before(d, user, deadline_ns, next_user)) {
         *d = (struct due_rollback){.key = d->key, .rev = kv->mod_rev, .user = user, .deadline_ns = deadline_ns};
         if (PLANTED(rollback_dropped))
             d->attempt = ROLLBACK_DELETE_KEY;
@@ -288,8 +295,9 @@ int64_t rollback_on_tick(struct node *n)
 {
     struct rollback *r = n->rollback;
     int64_t start_ns;
+    bool is_ready = !n->requests->stopping && n->state.members.level >= LEVEL_0_2 && n->clocks->is_settled;
 
-    if (n->requests->stopping || n->state.members.level < LEVEL_0_2 || !n->clocks->is_settled || !lessor_is_primary(n))
+    if (!is_ready || !lessor_is_primary(n))
         return INT64_MAX;        /* a tick comes anyway */
     if (!buf_len(&r->due.key)) { /* rollbacks bypass the limiter, and one request can store 1,000 */
         if (r->next_ns < n->now_ns + node_pause_ns(r->work_ns))

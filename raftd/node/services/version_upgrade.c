@@ -151,8 +151,11 @@ static bool may_be_unknown(const struct node *n)
 
     if (own->published_level < n->state.members.level)
         return true;
-    return advertised_version(n) > n->state.members.level && (!me || me->level != advertised_version(n) || me->level_min != n->level_min ||
-                                                              own->needs_republish || own->published_term != n->last_status.hard.term);
+    if (advertised_version(n) <= n->state.members.level)
+        return false;
+    if (!me || me->level != advertised_version(n) || me->level_min != n->level_min)
+        return true;
+    return own->needs_republish || own->published_term != n->last_status.hard.term;
 }
 
 static void republish(struct node *n)
@@ -178,7 +181,8 @@ static unsigned next_version(const struct node *n)
     unsigned next = advertised_version(n), ready = 0;
 
     for (unsigned i = 0; i < m->count; i++) {
-        if (leads && m->list[i].level < next && !(PLANTED(level_without_learners) && members_is_learner(m, m->list[i].id)))
+        bool is_ignored = PLANTED(level_without_learners) && members_is_learner(m, m->list[i].id);
+        if (leads && m->list[i].level < next && !is_ignored)
             next = m->list[i].level;
         if (m->list[i].level_min > ready)
             ready = m->list[i].level_min;
@@ -243,5 +247,9 @@ bool version_upgrade_is_pending(const struct node *n)
 {
     const struct version_upgrade *own = n->upgrade;
 
-    return own->is_republishing || (n->last_status.leader && (!own->is_published || may_be_unknown(n) || next_version(n) > n->level_min));
+    if (own->is_republishing)
+        return true;
+    if (!n->last_status.leader)
+        return false;
+    return !own->is_published || may_be_unknown(n) || next_version(n) > n->level_min;
 }

@@ -2,6 +2,7 @@
 #include "raftd/node/snapshot/backup.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/codec.h"
@@ -205,7 +206,7 @@ static enum status export_records(struct backup *b, struct buf *out)
 
     if (!read_ahead_is_there(b->node, &b->ahead, b->at.main, &upto))
         return ST_OK;
-    st = backup_append_records(b->store, &b->at, upto < now ? upto : now, out);
+    st = backup_append_records(b->store, &b->at, MIN(upto, now), out);
     if (buf_len(out) == from) /* all records of this step were compacted */
         b->ahead.done_fn(b->ahead.arg);
     return st;

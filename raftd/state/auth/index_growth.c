@@ -18,26 +18,60 @@ bool index_key_is_new(const struct mvcc *store, struct slice key)
     return !family_of(key) && !mvcc_has_history(store, key);
 }
 
+/* Returns what a put adds to the index: the key, its list of older versions, or one more version in that list. */
+static uint64_t put_index_bytes(struct mvcc *store, struct slice key, bool is_indexed)
+{
+    mvcc_rev created, changed;
+
+    if (!is_indexed)
+        return key.len + KEY_BYTES;
+    if (mvcc_revisions(store, key, &created, &changed) && created == changed)
+        return FIRST_VERSION_BYTES;
+    return VERSION_BYTES;
+}
+
+/*
+ * A repair is a write of a reserved key, or one that adds no key to the index or to the leases. Repairs have their own ceiling, so that
+ * existing files can still be corrected when new keys are refused.
+ */
+static bool is_repair(struct slice key, bool is_indexed, bool joins_lease)
+{
+    if (family_of(key))
+        return true;
+    return is_indexed && !joins_lease;
+}
+
+/* Both ceilings limit the same counter, which includes all writes of the current command. */
+static enum status check_ceiling(const struct state *s, uint64_t ceiling)
+{
+    uint64_t counter = s->members.index_growth + s->growth.new_keys + s->growth.repairs;
+
+    return counter > ceiling ? ST_INDEX_FULL : ST_OK;
+}
+
 enum status index_growth_charge(struct state *s, const struct kv_write *w)
 {
     struct slice key = w->span.from;
-    mvcc_rev created, changed;
-    bool is_known, is_attached, is_new;
+    bool is_indexed, joins_lease;
     uint64_t bytes;
 
-    s->command_bytes += s->revocation ? 0 : kv_key_memory(key.len); /* a revocation frees memory */
+    if (!s->revocation) /* a revocation frees memory */
+        s->command_bytes += kv_key_memory(key.len);
     if (!s->ceilings || w->is_delete)
         return ST_OK;
-    is_known = mvcc_has_history(s->store, key);
-    is_attached = w->lease && !leases_owner(&s->leases, key);
-    is_new = !family_of(key) && (!is_known || is_attached);
-    if (!is_known)
-        bytes = key.len + KEY_BYTES;
-    else
-        bytes = mvcc_revisions(s->store, key, &created, &changed) && created == changed ? FIRST_VERSION_BYTES : VERSION_BYTES;
-    bytes += is_attached ? LEASE_MEMORY_FACTOR * (key.len + LEASED_KEY_BYTES) : 0;
-    bytes += w->moved_key_len ? FIRST_VERSION_BYTES : 0;
-    *(is_new ? &s->growth.new_keys : &s->growth.repairs) += bytes;
-    bytes = s->members.index_growth + s->growth.new_keys + s->growth.repairs;
-    return bytes > (is_new ? s->ceilings->new_keys : s->ceilings->repairs) ? ST_INDEX_FULL : ST_OK;
+
+    is_indexed = mvcc_has_history(s->store, key);
+    joins_lease = w->lease && !leases_owner(&s->leases, key);
+    bytes = put_index_bytes(s->store, key, is_indexed);
+    if (joins_lease)
+        bytes += LEASE_MEMORY_FACTOR * (key.len + LEASED_KEY_BYTES);
+    if (w->moved_key_len) /* the old name gets a tombstone */
+        bytes += FIRST_VERSION_BYTES;
+
+    if (is_repair(key, is_indexed, joins_lease)) {
+        s->growth.repairs += bytes;
+        return check_ceiling(s, s->ceilings->repairs);
+    }
+    s->growth.new_keys += bytes;
+    return check_ceiling(s, s->ceilings->new_keys);
 }

@@ -57,7 +57,9 @@ enum status reserved_charge_lease(struct state *s, const struct kv_write *w)
     if (!user)
         return ST_OK;
     total = leases_usage(&s->leases, lease->user).key_bytes + s->added_leased_bytes;
-    return total > (lease->user == user ? USER_LEASED_BYTES_MAX : FOREIGN_LEASED_BYTES_MAX) ? ST_LEASE_LIMIT : ST_OK;
+    if (lease->user == user)
+        return total > USER_LEASED_BYTES_MAX ? ST_LEASE_LIMIT : ST_OK;
+    return total > FOREIGN_LEASED_BYTES_MAX ? ST_LEASE_LIMIT : ST_OK;
 }
 
 /* ---- reserved keys ---- */
@@ -96,8 +98,13 @@ enum status reserved_check_form(const struct state *s, const struct principal *w
 {
     CLEANUP(buf_fini) struct buf subject = {0};
 
-    if (!family_parse(f, w->span.from, &subject) || (w->is_partial && !f->is_in_tree) || !has_allowed_lease(s, f, w) ||
-        (f->holds_rollback && !is_valid_rollback(s, buf_slice(&subject), w->value)))
+    if (!family_parse(f, w->span.from, &subject))
+        return ST_RESERVED_KEY;
+    if (w->is_partial && !f->is_in_tree)
+        return ST_RESERVED_KEY;
+    if (!has_allowed_lease(s, f, w))
+        return ST_RESERVED_KEY;
+    if (f->holds_rollback && !is_valid_rollback(s, buf_slice(&subject), w->value))
         return ST_RESERVED_KEY;
     if (f->value_bytes_max && w->value.len > f->value_bytes_max)
         return f->over_limit;
@@ -121,8 +128,9 @@ static enum status charge_user(struct state *s, const struct key_family *f, cons
     old = key_usage_of_key(&s->usage, f, user, w->span.from);
     added->keys += 1 - old.keys;
     added->bytes += (int64_t)(w->span.from.len + w->value.len) - old.bytes;
-    if ((added->keys > 0 && total.keys + added->keys > f->user_keys_max) ||
-        (added->bytes > 0 && total.bytes + added->bytes > (int64_t)f->user_bytes_max))
+    if (added->keys > 0 && total.keys + added->keys > f->user_keys_max)
+        return f->over_limit;
+    if (added->bytes > 0 && total.bytes + added->bytes > (int64_t)f->user_bytes_max)
         return f->over_limit;
     /* The writer of a directory can fill the store anyway. */
     if (f->access != ACCESS_DIRECTORY && stored_bytes(*added) > 0 &&
@@ -163,7 +171,9 @@ enum status reserved_charge_key(struct state *s, const struct key_family *f, con
     if (!user)
         return ST_OK;
     account = auth_find_user(&s->auth, s->who.user);
-    return account && auth_has_permissions(&s->auth, account) ? charge_user(s, f, w, user) : ST_PERMISSION_DENIED;
+    if (!account || !auth_has_permissions(&s->auth, account))
+        return ST_PERMISSION_DENIED;
+    return charge_user(s, f, w, user);
 }
 
 enum status reserved_check_move(const struct state *s, struct slice name)
@@ -181,8 +191,12 @@ enum status reserved_foresee_put(struct state *s, struct slice key)
 {
     const struct key_family *f = family_of(key);
 
+    if (!f || !f->user_keys_max)
+        return ST_OK;
+    if (s->members.level < LEVEL_0_4 || !auth_is_on(&s->auth))
+        return ST_OK;
     /* While a command is half applied, reads miss its changes so far, and the counts would never get them. */
-    if (!f || !f->user_keys_max || s->members.level < LEVEL_0_4 || !auth_is_on(&s->auth) || state_is_applying(s))
+    if (state_is_applying(s))
         return ST_OK;
     return key_usage_load(&s->usage, s->store, f);
 }

@@ -79,7 +79,11 @@ static enum status check_old_value(const struct publication *p, const struct kv_
     struct mvcc_kv old;
 
     RETURN_IF_ERROR(read_old(p, w->span.from, !w->is_delete, &old));
-    return (w->is_delete ? !old.mod_rev : old.mod_rev && slice_equal(old.value, w->value)) ? ST_OK : ST_NOT_A_RESTORE;
+    if (w->is_delete)
+        return old.mod_rev ? ST_NOT_A_RESTORE : ST_OK;
+    if (!old.mod_rev || !slice_equal(old.value, w->value))
+        return ST_NOT_A_RESTORE;
+    return ST_OK;
 }
 
 /* Attributes refer to the revisions of their file, so a restored value is not the old one byte for byte. */
@@ -100,7 +104,10 @@ static enum status check_old_attributes(const struct publication *p, const struc
     existed = file.mod_rev && old.mod_rev &&
               attributes_moved(&(struct attributes_stored){old.value, old.mod_rev, old.mod_time_ns},
                                &(struct attributes_file){file.create_rev, file.mod_rev}, &(struct attributes_file){0}, &arena, &message);
-    is_restored = w->is_delete ? !existed : existed && attributes_equal_but_for_times(buf_slice(&message), w->value, &arena);
+    if (w->is_delete)
+        is_restored = !existed;
+    else
+        is_restored = existed && attributes_equal_but_for_times(buf_slice(&message), w->value, &arena);
     arena_fini(&arena);
     return is_restored ? ST_OK : ST_NOT_A_RESTORE;
 }
@@ -129,8 +136,9 @@ static bool deletes_own_key(const struct publication *p, const struct kv_write *
 
     if (!w->is_delete || !w->span.point)
         return false;
-    return f == &key_families[FAMILY_CHUNKS] ||
-           (f->holds_rollback && mvcc_revisions(p->store, w->span.from, &created, &modified) && modified == p->rev);
+    if (f == &key_families[FAMILY_CHUNKS])
+        return true;
+    return f->holds_rollback && mvcc_revisions(p->store, w->span.from, &created, &modified) && modified == p->rev;
 }
 
 enum status rollback_check_write(const struct state *s, const struct principal *who, unsigned level, const struct kv_write *w)

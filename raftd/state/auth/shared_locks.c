@@ -12,7 +12,9 @@ static bool is_shared_lock(const Etcdserverpb__PutRequest *put)
 {
     int64_t session;
 
-    return lock_key_parse(bytes_of(&put->key), &session) && session && put->lease == session && lock_value_is_shared(bytes_of(&put->value));
+    if (!lock_key_parse(bytes_of(&put->key), &session) || !session)
+        return false;
+    return put->lease == session && lock_value_is_shared(bytes_of(&put->value));
 }
 
 /* Returns the put of a transaction whose only write is a shared lock; otherwise NULL. */
@@ -53,7 +55,9 @@ bool shared_lock_is_request(const struct state *s, const ProtobufCMessage *reque
 {
     const Etcdserverpb__PutRequest *put = find_lock_put(request);
 
-    return s->members.level >= LEVEL_0_3 && (put ? is_within_limits(s, put) : is_session_grant(request));
+    if (s->members.level < LEVEL_0_3)
+        return false;
+    return put ? is_within_limits(s, put) : is_session_grant(request);
 }
 
 /* ---- the user ---- */

@@ -19,9 +19,12 @@ struct writer {
 /* A pending key must leave space for the command that runs its rollback. */
 static enum status check_size(const struct writer *x, const struct key_family *f, const struct kv_write *w)
 {
-    uint64_t key_copies = f && f->holds_rollback && !PLANTED(own_command_unbounded) ? PENDING_KEY_COPIES : 1;
+    bool is_pending_key = f && f->holds_rollback && !PLANTED(own_command_unbounded);
+    uint64_t key_copies = is_pending_key ? PENDING_KEY_COPIES : 1;
 
-    if (x->level < LEVEL_0_6 || w->is_delete || (w->moved_key_len && PLANTED(moved_size_unchecked)))
+    if (x->level < LEVEL_0_6 || w->is_delete)
+        return ST_OK;
+    if (w->moved_key_len && PLANTED(moved_size_unchecked))
         return ST_OK;
     return key_copies * w->span.from.len + w->value.len + w->kept_bytes > x->state->record_bytes_max ? ST_RECORD_TOO_LARGE : ST_OK;
 }
@@ -52,9 +55,18 @@ static enum status check_authority(const struct writer *x, const struct key_fami
     return w->lease && !PLANTED(moved_lease_unchecked) ? authorize_lease(x, w->lease) : ST_OK;
 }
 
+static bool must_check_form(const struct writer *x, const struct kv_write *w)
+{
+    if (w->is_delete)
+        return false;
+    if (w->moved_key_len)
+        return x->level >= LEVEL_0_6;
+    return x->state->members.level >= LEVEL_0_4;
+}
+
 static enum status check_rules(const struct writer *x, const struct key_family *f, const struct kv_write *w)
 {
-    bool has_form = f && !w->is_delete && (w->moved_key_len ? x->level >= LEVEL_0_6 : x->state->members.level >= LEVEL_0_4);
+    bool has_form = f && must_check_form(x, w);
 
     RETURN_IF_ERROR(check_authority(x, f, w));
     if (has_form)

@@ -131,8 +131,9 @@ struct authorization {
 static void authorize_use(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
 {
     struct authorization *j = arg;
+    bool repeats_lease = use == KEYS_OF_LEASE && lease && lease == j->lease;
 
-    if (j->st != ST_OK || (use == KEYS_OF_LEASE && lease && lease == j->lease))
+    if (j->st != ST_OK || repeats_lease)
         return;
     if (use == KEYS_OF_LEASE)
         j->lease = lease;

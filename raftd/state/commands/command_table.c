@@ -349,7 +349,9 @@ void command_fetch(struct kv_prefetch *f, struct arena *arena, const struct prop
     const struct command_row *row = command_row_of(p->kind);
     const ProtobufCMessage *request;
 
-    if (!row || !row->fetch_fn || (f->only_spans && p->kind == COMMAND_PUT)) /* a put has no span, so skip the decoding */
+    if (!row || !row->fetch_fn)
+        return;
+    if (f->only_spans && p->kind == COMMAND_PUT) /* a put has no span, so skip the decoding */
         return;
     request = proposal_decode(p, arena);
     if (request)
@@ -387,9 +389,20 @@ enum status command_foresee(struct state *s, const struct command_row *row, cons
 /* Any other rejection, such as that of a missing lease, is left to the apply, because this member may lag behind. */
 static bool ends_proposal(enum status st)
 {
-    return st == ST_RECORD_TOO_LARGE || st == ST_MOVE_TOO_LARGE || st == ST_MOVE_OVERLAPS || st == ST_DUPLICATE_KEY ||
-           st == ST_RESERVED_KEY || st == ST_PERMISSION_DENIED || st == ST_NOT_A_RESTORE || kv_budget_is_exceeded(st) || st == ST_CORRUPT ||
-           st == ST_IO;
+    switch (st) {
+    case ST_RECORD_TOO_LARGE:
+    case ST_MOVE_TOO_LARGE:
+    case ST_MOVE_OVERLAPS:
+    case ST_DUPLICATE_KEY:
+    case ST_RESERVED_KEY:
+    case ST_PERMISSION_DENIED:
+    case ST_NOT_A_RESTORE:
+    case ST_CORRUPT:
+    case ST_IO:
+        return true;
+    default:
+        return kv_budget_is_exceeded(st);
+    }
 }
 
 enum status command_preview(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,

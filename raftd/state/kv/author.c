@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/state/kv/author.h"
 
+#include <sys/param.h>
+
 #include "common/codec.h"
 #include "common/limits.h"
 #include "common/principal.h"
@@ -12,7 +14,7 @@ enum { AUTHOR_USER = 1, AUTHOR_CERTIFICATE = 2, AUTHOR_UID = 3, AUTHOR_ADDRESS =
 
 static struct slice truncate_name(struct slice name)
 {
-    return slice_of(name.data, name.len < AUTHOR_NAME_BYTES_MAX ? name.len : AUTHOR_NAME_BYTES_MAX);
+    return slice_of(name.data, MIN(name.len, AUTHOR_NAME_BYTES_MAX));
 }
 
 void author_encode(struct slice principal, struct buf *out)

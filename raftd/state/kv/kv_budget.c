@@ -30,7 +30,11 @@ enum status kv_budget_copy(struct kv_budget *b, uint64_t value_len)
 
 enum status kv_budget_scan(struct kv_budget *b, uint64_t keys, uint64_t bytes)
 {
-    return !b->is_limited || (take(&b->scan_keys, keys) && take(&b->scan_bytes, bytes)) ? ST_OK : ST_SCAN_TOO_LARGE;
+    if (!b->is_limited)
+        return ST_OK;
+    if (!take(&b->scan_keys, keys) || !take(&b->scan_bytes, bytes))
+        return ST_SCAN_TOO_LARGE;
+    return ST_OK;
 }
 
 /* Neither memory nor disk space limits a delete, because it is the way to get them back. */

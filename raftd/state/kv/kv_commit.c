@@ -29,14 +29,19 @@ struct mvcc_span kv_directory_span(struct slice directory, struct buf *end)
     return mvcc_span_of(directory, buf_slice(end));
 }
 
-static bool is_below(const struct mvcc_span *span, struct slice directory)
+/* Returns whether `end` is the first key after all keys below the directory: "/a0" for "/a/". */
+static bool is_directory_end(struct slice end, struct slice directory)
 {
     size_t last = directory.len - 1;
 
+    return end.len == directory.len && memcmp(end.data, directory.data, last) == 0 && end.data[last] == '/' + 1;
+}
+
+static bool is_below(const struct mvcc_span *span, struct slice directory)
+{
     if (span->open || !slice_has_prefix(span->from, directory))
         return false;
-    return span->point || slice_has_prefix(span->to, directory) ||
-           (span->to.len == directory.len && memcmp(span->to.data, directory.data, last) == 0 && span->to.data[last] == '/' + 1);
+    return span->point || slice_has_prefix(span->to, directory) || is_directory_end(span->to, directory);
 }
 
 bool kv_span_is_in_directory(const struct mvcc_span *span, struct slice directory)
@@ -77,7 +82,9 @@ enum status kv_check_commit(const Raftfs__CommitRequest *r)
 
     if (!directory.len || !directory.data[0] || !slice_ends_with_slash(directory))
         return ST_BAD_ARGUMENT;
-    if (!r->chunks || !r->chunks->lease || !r->chunks->count || (uint64_t)r->chunks->first + r->chunks->count > STAGING_CHUNKS_MAX)
+    if (!r->chunks || !r->chunks->lease)
+        return ST_BAD_ARGUMENT;
+    if (!r->chunks->count || (uint64_t)r->chunks->first + r->chunks->count > STAGING_CHUNKS_MAX)
         return ST_BAD_ARGUMENT;
     if (r->lease_ttl < 0 || r->lease_ttl > 2ll * PENDING_SECONDS_MAX)
         return ST_BAD_ARGUMENT;
@@ -268,10 +275,7 @@ static mvcc_rev resolve_rev(const struct batch *b, int64_t rev)
 
 static bool is_whole_directory(const struct mvcc_span *span)
 {
-    size_t last = span->from.len - 1;
-
-    return !span->open && span->to.len == span->from.len && memcmp(span->from.data, span->to.data, last) == 0 &&
-           span->from.data[last] == '/' && span->to.data[last] == '/' + 1;
+    return !span->open && slice_ends_with_slash(span->from) && is_directory_end(span->to, span->from);
 }
 
 /*
@@ -364,8 +368,10 @@ static enum status advance_step(struct batch *b, const Raftfs__Step *s)
         return run_condition(b, s->conditions[at->condition]);
     if (at->has_failed && s->required)
         return ST_STALE;
-    if (at->write < (at->has_failed ? s->n_failure : s->n_success))
-        return run_write(b, (at->has_failed ? s->failure : s->success)[at->write++]);
+    if (at->has_failed && at->write < s->n_failure)
+        return run_write(b, s->failure[at->write++]);
+    if (!at->has_failed && at->write < s->n_success)
+        return run_write(b, s->success[at->write++]);
     *at = (struct step_progress){0};
     b->commit->step++;
     charge(b, 1, 0);

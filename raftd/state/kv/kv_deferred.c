@@ -88,7 +88,10 @@ static mvcc_rev equivalent_revision(const struct kv_deferred *deferred, const st
 
     if (!mvcc_has_changes(x->store))
         return mvcc_revision(x->store);
-    note_writes(&t, deferred->succeeds ? r->success : r->failure, deferred->succeeds ? r->n_success : r->n_failure);
+    if (deferred->succeeds)
+        note_writes(&t, r->success, r->n_success);
+    else
+        note_writes(&t, r->failure, r->n_failure);
     if (!t.before)
         return mvcc_revision(x->store);
     return t.after ? 0 : mvcc_pending_revision(x->store);
@@ -118,8 +121,11 @@ bool kv_deferred_over_budget(const struct kv_deferred *deferred, const struct kv
 {
     if (buf_len(out) >= KV_RANGE_SLICE_BYTES)
         return true;
-    return deferred &&
-           (deferred->gap_count || deferred->bytes_read >= KV_RANGE_SLICE_BYTES || (h->slice_keys && deferred->keys_read >= h->slice_keys));
+    if (!deferred)
+        return false;
+    if (deferred->gap_count || deferred->bytes_read >= KV_RANGE_SLICE_BYTES)
+        return true;
+    return h->slice_keys && deferred->keys_read >= h->slice_keys;
 }
 
 enum status kv_deferred_read(struct kv_deferred *deferred, struct kv_range *x, const Etcdserverpb__RequestOp *op, struct buf *out)

@@ -127,7 +127,9 @@ enum status kv_check_move(const Raftfs__MoveRequest *r, const struct kv_limits *
 {
     struct slice from = bytes_of(&r->from), to = bytes_of(&r->to);
 
-    if (!is_valid_name(from) || !is_valid_name(to) || is_within(from, to) || is_within(to, from))
+    if (!is_valid_name(from) || !is_valid_name(to))
+        return ST_BAD_ARGUMENT;
+    if (is_within(from, to) || is_within(to, from))
         return ST_BAD_ARGUMENT;
     return kv_check_txn(txn_of(r), limits);
 }
@@ -335,8 +337,8 @@ static enum status stage_puts(struct mvcc *store, const struct kv_header *h, str
     /* Mounts know ST_MOVE_TOO_LARGE, and let mv(1) copy the files instead. */
     if (p.status == ST_OVER_MEMORY || p.status == ST_RECORD_TOO_LARGE)
         p.status = ST_MOVE_TOO_LARGE;
-    if (st != ST_OK || p.status != ST_OK)
-        return st != ST_OK ? st : p.status;
+    RETURN_IF_ERROR(st);
+    RETURN_IF_ERROR(p.status);
     *ret_done = !result.unfinished;
     *keys_left = result.unfinished || result.count >= *keys_left ? 0 : *keys_left - (unsigned)result.count;
     buf_clear(&m->next);

@@ -117,7 +117,9 @@ static enum status add_put(struct write_set *w, struct slice key, struct write_s
     uint32_t *slot = NULL;
     bool ascends = extends_sorted_run(w, key), exists = !ascends && find_put(w, key, &slot);
 
-    if (has_delete(w, key) || (exists && !(other && has_put(other, key))))
+    if (has_delete(w, key))
+        return ST_DUPLICATE_KEY;
+    if (exists && !(other && has_put(other, key)))
         return ST_DUPLICATE_KEY;
     if (exists)
         return ST_OK;

@@ -144,7 +144,7 @@ static struct chunk_table_chunk *make_writable(struct chunk_table *r, size_t at,
     while (cap < need)
         cap *= 2;
     if (cap > CHUNK_BYTES)
-        cap = need > CHUNK_BYTES ? need : CHUNK_BYTES;
+        cap = MAX(need, CHUNK_BYTES);
     c = chunk_new((uint32_t)cap);
     append(c, old, 0, old->count);
     chunk_unref(old);

@@ -2,6 +2,8 @@
 /* The lease table and its indexes by key, by due time and by checkpoint time. */
 #include "raftd/state/lease/leases.h"
 
+#include <sys/param.h>
+
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/codec.h"
@@ -421,7 +423,9 @@ void leases_on_term(struct leases *l, raft_term term, raft_index index, int64_t 
 /* A leader before 0.6.0 renews a restored lease in memory in every term. */
 static bool may_be_renewed_in_memory(const struct leases *l, const struct lease *lease)
 {
-    return !lease->is_checkpointed && (lease->is_restored || !l->term_count || lease->renewed >= l->terms[l->term_count - 1].index);
+    if (lease->is_checkpointed)
+        return false;
+    return lease->is_restored || !l->term_count || lease->renewed >= l->terms[l->term_count - 1].index;
 }
 
 bool lease_can_renew_in_memory(const struct leases *l, const struct lease *lease)
@@ -438,10 +442,12 @@ int64_t lease_end(const struct leases *l, const struct lease *lease)
         i--;
     if ((lease->is_restored || PLANTED(lease_always_extended)) && l->term_count)
         i = l->term_count - 1; /* each leader extends it, until a renewal is logged */
-    if (lease->is_checkpointed || i == l->term_count || PLANTED(lease_time_not_given_anew) || l->terms[i].since_ns == LEASE_TERM_RESTORED)
+    if (lease->is_checkpointed || PLANTED(lease_time_not_given_anew))
+        return lease->ends_ns;
+    if (i == l->term_count || l->terms[i].since_ns == LEASE_TERM_RESTORED) /* no later leader extends it */
         return lease->ends_ns;
     end_ns = expiry_after(l->terms[i].since_ns, lease->ttl_s);
-    return end_ns > lease->ends_ns ? end_ns : lease->ends_ns;
+    return MAX(end_ns, lease->ends_ns);
 }
 
 void leases_renew_in_memory(struct leases *l, int64_t id, int64_t now_ns)
@@ -469,20 +475,27 @@ const struct lease *leases_next_expired(struct leases *l, bool is_leader, int64_
     return NULL;
 }
 
+/* Returns whether the lease is counting down, and has used at least one checkpoint interval of its TTL. */
+static bool needs_checkpoint(const struct leases *l, const struct lease *lease, int64_t now_ns)
+{
+    int64_t end_ns = lease_end(l, lease);
+
+    if (end_ns <= now_ns || end_ns == INT64_MAX)
+        return false;
+    return end_ns - now_ns <= expiry_after(0, lease->ttl_s) - CHECKPOINT_INTERVAL_NS;
+}
+
 const struct lease *leases_next_checkpoint(struct leases *l, bool is_leader, int64_t now_ns, unsigned *left)
 {
     for (; *left; --*left) {
         struct chunk_table_cursor first = {0};
         struct slice row;
         struct lease *lease;
-        int64_t left_ns;
         if (!chunk_table_next(&l->checkpoints, &first, &row, NULL) || (int64_t)get_be64(row.data) > now_ns)
             return NULL;
         lease = edit(l, (int64_t)get_be64(row.data + ID_BYTES));
         schedule_checkpoint(l, lease, now_ns);
-        left_ns = lease_end(l, lease) - now_ns;
-        if (!is_leader || left_ns <= 0 || left_ns > expiry_after(0, lease->ttl_s) - CHECKPOINT_INTERVAL_NS ||
-            lease_end(l, lease) == INT64_MAX)
+        if (!is_leader || !needs_checkpoint(l, lease, now_ns))
             continue;
         lease->is_ending = true;
         return lease;
