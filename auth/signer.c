@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/invariant.h"
@@ -276,7 +277,7 @@ enum status signer_open(const char *method, const char *private_path, const char
     CLEANUP(signer_free_cleanup) struct signer *s = mem_zero(sizeof *s);
     CLEANUP(buf_fini) struct buf signature = {0};
 
-    for (size_t i = 0; i < sizeof methods / sizeof *methods; i++)
+    for (size_t i = 0; i < COUNT_OF(methods); i++)
         if (strcmp(methods[i].name, method) == 0)
             s->method = &methods[i];
     if (!s->method)

@@ -8,6 +8,7 @@
 #include <sys/queue.h>
 #include <uthash.h>
 
+#include "common/decimal.h"
 #include "common/invariant.h"
 #include "common/limits.h"
 #include "common/mem.h"
@@ -33,17 +34,11 @@ void token_format(const char letters[TOKEN_LETTERS], uint64_t index, char ret_te
 
 bool token_parse(struct slice text, struct slice *ret_letters, uint64_t *ret_index)
 {
-    uint64_t index = 0;
-
     if (text.len < TOKEN_LETTERS + 2 || text.len >= TOKEN_BYTES_MAX || text.data[TOKEN_LETTERS] != '.')
         return false;
-    for (size_t i = TOKEN_LETTERS + 1; i < text.len; i++) {
-        uint8_t c = text.data[i];
-        if (c < '0' || c > '9' || __builtin_mul_overflow(index, 10, &index) || __builtin_add_overflow(index, c - '0', &index))
-            return false;
-    }
+    if (!decimal_parse(slice_behind(text, TOKEN_LETTERS + 1), UINT64_MAX, ret_index))
+        return false;
     *ret_letters = slice_of(text.data, TOKEN_LETTERS);
-    *ret_index = index;
     return true;
 }
 

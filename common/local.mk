@@ -3,12 +3,14 @@ noinst_LIBRARIES += libcommon.a
 common_libs = libcommon.a
 libcommon_a_SOURCES = \
 	common/armor.c common/armor.h \
+	common/array.h \
 	common/base64.c common/base64.h \
 	common/buf.c common/buf.h \
 	common/cleanup.h \
 	common/clock.c common/clock.h \
 	common/codec.h \
 	common/crc32c.c common/crc32c.h \
+	common/decimal.h \
 	common/env_file.c common/env_file.h \
 	common/error.c common/error.h \
 	common/escape.c common/escape.h \
@@ -38,6 +40,7 @@ libcommon_a_SOURCES = \
 	common/subprocess.c common/subprocess.h \
 	common/suggest.c common/suggest.h \
 	common/text_file.c common/text_file.h \
+	common/u64.h \
 	common/units.c common/units.h \
 	common/workers.c common/workers.h
 

@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "common/limits.h"
 
 #define OBJECT_WEIGHT 4u /* json-c allocates a hash table for each object, so an object counts as this many values */
@@ -92,7 +93,7 @@ static size_t token_len(struct slice text, size_t at)
             next++;
         return !is_one_of(text, next, "]}");
     }
-    for (size_t i = 0; i < sizeof literals / sizeof *literals; i++)
+    for (size_t i = 0; i < COUNT_OF(literals); i++)
         if (slice_has_prefix(slice_behind(text, at), slice_of_text(literals[i])))
             return strlen(literals[i]);
     return 0;

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "common/decimal.h"
 
 #define BOM_UTF8 "\xef\xbb\xbf"
 #define BOM_UTF16_LE "\xff\xfe"
@@ -199,15 +200,13 @@ bool text_setting(struct slice line, struct slice *ret_name, struct slice *ret_v
 static int64_t number_of(struct slice line, int64_t max)
 {
     struct slice digits;
-    int64_t n = 0;
+    uint64_t n;
 
     if (!text_value(line, &digits))
         return 0;
-    digits = slice_trim(digits);
-    for (size_t i = 0; i < digits.len; i++)
-        if (!isdigit(digits.data[i]) || __builtin_mul_overflow(n, 10, &n) || __builtin_add_overflow(n, digits.data[i] - '0', &n))
-            return 0;
-    return n <= max ? n : 0;
+    if (!decimal_parse(slice_trim(digits), INT64_MAX, &n))
+        return 0;
+    return (int64_t)n <= max ? (int64_t)n : 0;
 }
 
 enum status text_parse_number(const char *name, struct slice bytes, int64_t max, int64_t *ret_number, struct error *ret_error)

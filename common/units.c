@@ -9,7 +9,9 @@
 #include <strings.h>
 #include <time.h>
 
+#include "common/array.h"
 #include "common/clock.h"
+#include "common/decimal.h"
 
 #define FRACTION_SCALE_MAX 1e15 /* further digits are less than a nanosecond or a byte, in any unit */
 
@@ -28,12 +30,15 @@ static bool is_digit(char c)
 static bool parse_decimal(const char **text, struct decimal *ret_number)
 {
     struct decimal d = {.scale = 1};
-    unsigned digits = 0;
-    const char *p = *text;
+    struct slice rest = slice_of_text(*text);
+    struct slice whole_digits = decimal_cut_digits(&rest);
+    size_t digits = whole_digits.len;
+    const char *p = *text + digits;
+    uint64_t whole = 0;
 
-    for (; is_digit(*p); p++, digits++)
-        if (__builtin_mul_overflow(d.whole, 10, &d.whole) || __builtin_add_overflow(d.whole, *p - '0', &d.whole))
-            return false;
+    if (digits && !decimal_parse(whole_digits, INT64_MAX, &whole))
+        return false;
+    d.whole = (int64_t)whole;
     if (*p == '.')
         for (p++; is_digit(*p); p++, digits++)
             if (d.scale < FRACTION_SCALE_MAX) {
@@ -112,7 +117,7 @@ static int64_t duration_unit(const char *name, size_t len)
     } units[] = {{"ns", 1},       {"us", 1000},         {"\u00b5s", 1000},      {"\u03bcs", 1000},       {"ms", NS_PER_MS},
                  {"s", NS_PER_S}, {"m", 60 * NS_PER_S}, {"h", 3600 * NS_PER_S}, {"d", 86400 * NS_PER_S}, {"w", 604800 * NS_PER_S}};
 
-    for (size_t i = 0; i < sizeof units / sizeof *units; i++)
+    for (size_t i = 0; i < COUNT_OF(units); i++)
         if (strlen(units[i].name) == len && memcmp(units[i].name, name, len) == 0)
             return units[i].ns;
     return 0;

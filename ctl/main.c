@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/mem.h"
 #include "common/suggest.h"
 #include "ctl/admin/commands.h"
@@ -85,7 +86,7 @@ static const struct {
     {&embedded_status_command, "Manage the private store"},
     {&embedded_stop_command, NULL},
 };
-#define COMMAND_COUNT (sizeof commands / sizeof *commands)
+#define COMMAND_COUNT COUNT_OF(commands)
 
 static const char help[] = "\n"
                            "PATH is a key or key prefix such as /app, not a path in a mount.\n"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/editor_names.h"
 
+#include "common/array.h"
 #include "common/buf.h"
 #include "common/cleanup.h"
 
@@ -19,7 +20,7 @@ static bool strip_swap_suffix(struct slice *name)
 {
     static const char *const suffixes[] = {".swp", ".swo", ".swn", ".swm", ".swl", ".swk", ".swx", ".swpx"};
 
-    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++)
+    for (size_t i = 0; i < COUNT_OF(suffixes); i++)
         if (strip_suffix(name, suffixes[i]))
             return true;
     return false;

@@ -5,6 +5,7 @@
 
 #include "common/base64.h"
 #include "common/cleanup.h"
+#include "common/decimal.h"
 #include "common/strict_json.h"
 #include "proto/nesting.h"
 #include "proto/proto_json.h"
@@ -28,34 +29,20 @@ static struct slice string_of(struct json_object *value)
 
 /* ---- numbers ---- */
 
-/* Removes the digits with which the text starts, and returns them. */
-static struct slice cut_digits(struct slice *text)
-{
-    struct slice digits = slice_of(text->data, 0);
-
-    while (digits.len < text->len && (unsigned)text->data[digits.len] - '0' <= 9)
-        digits.len++;
-    *text = slice_behind(*text, digits.len);
-    return digits;
-}
-
-static bool append_digit(uint64_t *number, uint8_t digit)
-{
-    return !__builtin_mul_overflow(*number, 10, number) && !__builtin_add_overflow(*number, digit - '0', number);
-}
-
 /* Parses the end of a number: nothing, or an exponent such as e-3. */
 static bool parse_exponent(struct slice text, int64_t *ret_exponent)
 {
     bool has_e = slice_strip_prefix(&text, slice_of_text("e")) || slice_strip_prefix(&text, slice_of_text("E"));
     bool is_negative = has_e && !slice_strip_prefix(&text, slice_of_text("+")) && slice_strip_prefix(&text, slice_of_text("-"));
-    struct slice digits = cut_digits(&text);
-    int64_t exponent = 0;
+    struct slice digits = decimal_cut_digits(&text);
+    uint64_t exponent = 0;
 
-    for (size_t i = 0; i < digits.len && exponent <= EXPONENT_MAX; i++)
-        exponent = exponent * 10 + (digits.data[i] - '0');
-    *ret_exponent = is_negative ? -exponent : exponent;
-    return !text.len && has_e == (digits.len > 0) && exponent <= EXPONENT_MAX;
+    if (text.len || has_e != (digits.len > 0))
+        return false;
+    if (has_e && !decimal_parse(digits, EXPONENT_MAX, &exponent))
+        return false;
+    *ret_exponent = is_negative ? -(int64_t)exponent : (int64_t)exponent;
+    return true;
 }
 
 /* Parses a whole number in any notation, such as 100, 100.0 or 1e2. A double would lose the last digits of an ID. */
@@ -66,19 +53,19 @@ static bool parse_decimal(struct slice text, struct integer *n)
     bool has_point;
 
     n->is_negative = slice_strip_prefix(&text, slice_of_text("-"));
-    whole = cut_digits(&text);
+    whole = decimal_cut_digits(&text);
     has_point = slice_strip_prefix(&text, slice_of_text("."));
-    fraction = cut_digits(&text);
+    fraction = decimal_cut_digits(&text);
     if (!whole.len || (has_point && !fraction.len) || !parse_exponent(text, &exponent))
         return false;
     places = (int64_t)whole.len + exponent; /* the digits that remain before the decimal point */
     for (size_t i = 0; i < whole.len + fraction.len; i++, places--) {
         uint8_t digit = i < whole.len ? whole.data[i] : fraction.data[i - whole.len];
-        if (places > 0 ? !append_digit(&n->magnitude, digit) : digit != '0')
+        if (places > 0 ? !decimal_append_digit(&n->magnitude, digit) : digit != '0')
             return false;
     }
     for (; places > 0 && n->magnitude; places--)
-        if (!append_digit(&n->magnitude, '0'))
+        if (!decimal_append_digit(&n->magnitude, '0'))
             return false;
     return true;
 }

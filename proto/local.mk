@@ -26,6 +26,7 @@ nodist_libproto_a_SOURCES = \
 	proto/invitation.pb-c.c proto/invitation.pb-c.h \
 	proto/etcd_backend.pb-c.c proto/etcd_backend.pb-c.h
 libproto_a_SOURCES = proto/arena.c proto/arena.h proto/attributes.c proto/attributes.h proto/directory_ranges.c proto/directory_ranges.h proto/lock_keys.c proto/lock_keys.h proto/nesting.c proto/nesting.h proto/patches.h proto/pending.c proto/pending.h proto/strings.c proto/strings.h proto/view.c proto/view.h proto/wire.h \
+	proto/field_numbers.h \
 	proto/fields.h proto/json_decode.c proto/json_encode.c proto/proto_json.h proto/report.c proto/report.h proto/wire_read.h proto/staging.c proto/staging.h proto/signature_key.h \
 	proto/certificates.h proto/reserved.c proto/reserved.h \
 	proto/editor_names.c proto/editor_names.h \

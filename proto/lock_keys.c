@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/lock_keys.h"
 
+#include "common/decimal.h"
 #include "proto/attributes.h"
 
 bool lock_key_parse(struct slice key, int64_t *ret_session)
@@ -32,16 +33,13 @@ static bool skip(struct slice *text, const char *word)
 
 static bool read_offset(struct slice *text, int64_t *ret_offset)
 {
-    int64_t n = 0;
-    size_t i = 0;
+    struct slice rest = *text;
+    uint64_t offset;
 
-    for (; i < text->len && text->data[i] >= '0' && text->data[i] <= '9'; i++)
-        if (__builtin_mul_overflow(n, 10, &n) || __builtin_add_overflow(n, text->data[i] - '0', &n))
-            return false;
-    if (!i)
+    if (!decimal_parse(decimal_cut_digits(&rest), INT64_MAX, &offset))
         return false;
-    *text = slice_behind(*text, i);
-    *ret_offset = n;
+    *text = rest;
+    *ret_offset = (int64_t)offset;
     return true;
 }
 

@@ -3,6 +3,8 @@
 
 #include <inttypes.h>
 
+#include "common/decimal.h"
+
 void pending_key(struct slice prefix, int64_t seconds, struct buf *ret_key)
 {
     buf_clear(ret_key);
@@ -35,17 +37,17 @@ void pending_range_of_one(struct slice prefix, struct buf *ret_from, struct buf 
 bool pending_parse(struct slice key, struct slice *ret_prefix, int64_t *ret_seconds)
 {
     size_t at = key.len;
-    int64_t seconds = 0;
+    uint64_t seconds;
 
     if (!slice_has_prefix(key, slice_of(PENDING_BEGIN, PENDING_BEGIN_BYTES)))
         return false;
     while (key.data[at - 1] >= '0' && key.data[at - 1] <= '9')
         at--;
-    for (size_t i = at; i < key.len && seconds <= PENDING_SECONDS_MAX; i++)
-        seconds = 10 * seconds + (key.data[i] - '0');
-    if (at < PENDING_BEGIN_BYTES + 2 || key.data[at - 1] || key.data[at - 2] != '/' || !seconds || seconds > PENDING_SECONDS_MAX)
+    if (!decimal_parse(slice_behind(key, at), PENDING_SECONDS_MAX, &seconds) || !seconds)
+        return false;
+    if (at < PENDING_BEGIN_BYTES + 2 || key.data[at - 1] || key.data[at - 2] != '/')
         return false;
     *ret_prefix = slice_of(key.data + PENDING_BEGIN_BYTES, at - 1 - PENDING_BEGIN_BYTES);
-    *ret_seconds = seconds;
+    *ret_seconds = (int64_t)seconds;
     return true;
 }

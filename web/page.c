@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "web/page.h"
 
+#include "common/array.h"
+
 /* Trusted Types without a policy make every DOM function that parses markup throw. */
 #define CONTENT_SECURITY_POLICY                                                                                                            \
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; "   \
@@ -18,7 +20,7 @@ static const struct {
 /* Returns NULL for plain text. */
 static const char *type_of(const char *name)
 {
-    for (size_t i = 0; i < sizeof types / sizeof *types; i++)
+    for (size_t i = 0; i < COUNT_OF(types); i++)
         if (strcmp(strrchr(name, '.'), types[i].extension) == 0)
             return types[i].type;
     return NULL;

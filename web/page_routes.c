@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The calls of the web page. They must stay read-only: raftctl ui forwards them with its user's rights. */
+#include "common/array.h"
 #include "proto/auth.pb-c.h"
 #include "proto/page.pb-c.h"
 #include "proto/report.pb-c.h"
@@ -28,4 +29,4 @@ const struct gateway_route page_routes[] = {
 };
 /* clang-format on */
 
-const size_t page_route_count = sizeof page_routes / sizeof *page_routes;
+const size_t page_route_count = COUNT_OF(page_routes);

@@ -3,6 +3,7 @@
 
 #include "common/cleanup.h"
 #include "proto/attributes.h"
+#include "proto/field_numbers.h"
 #include "proto/lock_keys.h"
 #include "proto/wire.h"
 
@@ -11,8 +12,8 @@ static enum status request_ttl(struct store_view *v, int64_t id, bool with_keys,
 {
     CLEANUP(buf_fini) struct buf request = {0};
 
-    wire_int(&request, 1, id);
-    wire_bool(&request, 2, with_keys);
+    wire_int(&request, PB_LEASE_TIME_TO_LIVE_ID, id);
+    wire_bool(&request, PB_LEASE_TIME_TO_LIVE_KEYS, with_keys);
     return rpc_call(v->client, RPC_LEASE_TTL, buf_slice(&request), &v->arena, ret_lease, ret_error);
 }
 

@@ -9,6 +9,7 @@
 #include "ctl/client/retry.h"
 #include "ctl/client/rpc.h"
 #include "fskeys/request.h"
+#include "proto/field_numbers.h"
 #include "proto/wire.h"
 
 #define ID_DIGITS_MAX 16
@@ -30,7 +31,7 @@ enum status member_set_read(struct member_set *m, struct client *c, bool is_line
 
     *m = (struct member_set){0};
     arena_init(&m->arena);
-    wire_bool(&request, 1, is_linearizable);
+    wire_bool(&request, PB_MEMBER_LIST_LINEARIZABLE, is_linearizable);
     RETURN_IF_ERROR(rpc_call(c, RPC_MEMBERS, buf_slice(&request), &m->arena, &members, ret_error));
     RETURN_IF_ERROR(rpc_call(c, RPC_STATUS, slice_of(NULL, 0), &m->arena, &status, ret_error));
     m->list = members->members;
@@ -78,7 +79,7 @@ static enum status send_id(struct client *c, enum rpc_method method, uint64_t id
 {
     CLEANUP(buf_fini) struct buf request = {0};
 
-    wire_uint(&request, 1, id);
+    wire_uint(&request, PB_MEMBER_ID, id);
     return rpc_send(c, method, buf_slice(&request), ret_error);
 }
 

@@ -3,10 +3,9 @@
 #ifndef CTL_ADMIN_RUNNER_H
 #define CTL_ADMIN_RUNNER_H
 
+#include "common/array.h"
 #include "ctl/cli/command.h"
 #include "ctl/client/table.h"
-
-#define COUNT_OF(array) (sizeof(array) / sizeof *(array))
 
 /* The arguments of any command. Each command has option rows for the fields that it uses. */
 struct admin_args {

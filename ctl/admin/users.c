@@ -7,6 +7,7 @@
 #include "ctl/client/secret.h"
 #include "ctl/rollout/hosts/report.h"
 #include "fskeys/ns.h"
+#include "proto/field_numbers.h"
 #include "proto/wire.h"
 
 #define GROUP_ROLE_PREFIX "group:"
@@ -18,8 +19,8 @@ static enum status send_names(struct client *c, enum rpc_method method, const ch
     CLEANUP(secret_fini) struct buf request = {0}; /* `second` may be a password */
     enum status st;
 
-    wire_text(&request, 1, first);
-    wire_text(&request, 2, second);
+    wire_text(&request, PB_AUTH_NAME, first);
+    wire_text(&request, PB_AUTH_PASSWORD_OR_ROLE, second);
     st = rpc_send(c, method, buf_slice(&request), ret_error);
     return st == tolerated ? ST_OK : st;
 }
@@ -30,9 +31,9 @@ static enum status add_without_password(struct client *c, const char *name, stru
     size_t options;
     enum status st;
 
-    wire_text(&request, 1, name);
-    options = wire_open(&request, 3);
-    wire_bool(&request, 1, true); /* no_password */
+    wire_text(&request, PB_AUTH_NAME, name);
+    options = wire_open(&request, PB_USER_ADD_OPTIONS);
+    wire_bool(&request, PB_USER_ADD_OPTIONS_NO_PASSWORD, true);
     wire_close(&request, options);
     st = rpc_send(c, RPC_USER_ADD, buf_slice(&request), ret_error);
     return st == ST_USER_EXISTS ? ST_OK : st;
@@ -53,11 +54,11 @@ enum status role_grant_range(struct client *c, const char *role, struct slice ke
     CLEANUP(buf_fini) struct buf request = {0};
     size_t permission;
 
-    wire_text(&request, 1, role);
-    permission = wire_open(&request, 2);
-    wire_uint(&request, 1, is_read_only ? AUTHPB__PERMISSION__TYPE__READ : AUTHPB__PERMISSION__TYPE__READWRITE);
-    wire_bytes(&request, 2, key);
-    wire_bytes(&request, 3, end);
+    wire_text(&request, PB_AUTH_NAME, role);
+    permission = wire_open(&request, PB_ROLE_GRANT_PERMISSION_PERM);
+    wire_uint(&request, PB_PERMISSION_RIGHT, is_read_only ? AUTHPB__PERMISSION__TYPE__READ : AUTHPB__PERMISSION__TYPE__READWRITE);
+    wire_bytes(&request, PB_PERMISSION_KEY, key);
+    wire_bytes(&request, PB_PERMISSION_RANGE_END, end);
     wire_close(&request, permission);
     return rpc_send(c, RPC_ROLE_GRANT_PERMISSION, buf_slice(&request), ret_error);
 }
@@ -66,9 +67,9 @@ enum status role_revoke_range(struct client *c, const char *role, struct slice k
 {
     CLEANUP(buf_fini) struct buf request = {0};
 
-    wire_text(&request, 1, role);
-    wire_bytes(&request, 2, key);
-    wire_bytes(&request, 3, end);
+    wire_text(&request, PB_AUTH_NAME, role);
+    wire_bytes(&request, PB_ROLE_REVOKE_PERMISSION_KEY, key);
+    wire_bytes(&request, PB_ROLE_REVOKE_PERMISSION_RANGE_END, end);
     return rpc_send(c, RPC_ROLE_REVOKE_PERMISSION, buf_slice(&request), ret_error);
 }
 
@@ -123,7 +124,7 @@ static enum status call_with_name(struct client *c, enum rpc_method method, cons
 {
     CLEANUP(buf_fini) struct buf request = {0};
 
-    wire_text(&request, 1, name);
+    wire_text(&request, PB_AUTH_NAME, name);
     return rpc_call(c, method, buf_slice(&request), arena, ret_response, ret_error);
 }
 

@@ -4,6 +4,7 @@
 #include "common/cleanup.h"
 #include "ctl/certs/bundle.h"
 #include "net/tls/message.h"
+#include "proto/field_numbers.h"
 #include "proto/strings.h"
 #include "proto/wire.h"
 
@@ -26,11 +27,11 @@ bool envelope_encode(const ProtobufCMessage *message, const struct slice *keys, 
     bool ok = true;
 
     message_encode(message, &bytes);
-    wire_bytes(out, 1, buf_slice(&bytes));
+    wire_bytes(out, PB_ENVELOPE_MESSAGE, buf_slice(&bytes));
     for (size_t i = 0; ok && i < key_count; i++) {
         buf_clear(&signature);
         ok = tls_message_sign(keys[i], message->descriptor->name, buf_slice(&bytes), &signature);
-        wire_bytes(out, 2, buf_slice(&signature));
+        wire_bytes(out, PB_ENVELOPE_SIGNATURES, buf_slice(&signature));
     }
     return ok;
 }

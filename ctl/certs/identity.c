@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
 #include "proto/certificates.h"
@@ -51,7 +52,7 @@ bool identity_read(struct slice certificate, struct identity *ret_identity)
 
     if (!tls_describe(certificate, &d))
         return false;
-    for (size_t i = 0; i < sizeof roles / sizeof *roles; i++)
+    for (size_t i = 0; i < COUNT_OF(roles); i++)
         if (strcmp(d.title, roles[i].name) == 0)
             id.role = (enum machine_role)i;
     memcpy(id.key_id, d.key_id, sizeof id.key_id);

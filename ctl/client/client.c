@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
@@ -41,7 +42,7 @@ static enum status find_private_store(struct url *ret_url, struct error *ret_err
 
 static enum status add_endpoint(struct client *c, const char *word, struct error *ret_error)
 {
-    const unsigned max = sizeof c->endpoints / sizeof *c->endpoints;
+    const unsigned max = COUNT_OF(c->endpoints);
     struct error inner = {0};
     struct url *url;
 

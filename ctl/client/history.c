@@ -9,6 +9,7 @@
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "fskeys/request.h"
+#include "proto/field_numbers.h"
 #include "proto/wire.h"
 
 #define POLL_NS (50 * NS_PER_MS)
@@ -43,11 +44,11 @@ static void probe_if_silent(struct history_reader *r, int64_t now_ns)
     if (!r->is_created || now_ns - last_ns < r->client->conf->timeout_ns / PROBES_PER_TIMEOUT)
         return;
     r->probe_ns = now_ns;
-    opened = wire_open(&request, 1);
-    wire_bytes(&request, 1, r->h->from);
-    wire_bytes(&request, 2, r->h->end);
-    wire_bytes(&request, 5, slice_of(filters, sizeof filters));
-    wire_int(&request, 7, PROBE_WATCH_ID);
+    opened = wire_open(&request, PB_WATCH_CREATE_REQUEST);
+    wire_bytes(&request, PB_WATCH_CREATE_KEY, r->h->from);
+    wire_bytes(&request, PB_WATCH_CREATE_RANGE_END, r->h->end);
+    wire_bytes(&request, PB_WATCH_CREATE_FILTERS, slice_of(filters, sizeof filters));
+    wire_int(&request, PB_WATCH_CREATE_WATCH_ID, PROBE_WATCH_ID);
     wire_close(&request, opened);
     grpc_stream_send(r->stream, buf_slice(&request));
 }
@@ -167,15 +168,15 @@ static void on_end(void *arg, enum status st, struct slice message, struct slice
 static void open_watch(struct history_reader *r)
 {
     CLEANUP(buf_fini) struct buf request = {0};
-    size_t opened = wire_open(&request, 1);
+    size_t opened = wire_open(&request, PB_WATCH_CREATE_REQUEST);
 
-    wire_bytes(&request, 1, r->h->from);
-    wire_bytes(&request, 2, r->h->end);
-    wire_int(&request, 3, r->from_rev);
-    wire_bool(&request, 8, true); /* fragment, so that a revision may have any size */
-    wire_bool(&request, 1000, true);
-    wire_bool(&request, 1003, true);
-    wire_bool(&request, 1007, !r->h->needs_values);
+    wire_bytes(&request, PB_WATCH_CREATE_KEY, r->h->from);
+    wire_bytes(&request, PB_WATCH_CREATE_RANGE_END, r->h->end);
+    wire_int(&request, PB_WATCH_CREATE_START_REVISION, r->from_rev);
+    wire_bool(&request, PB_WATCH_CREATE_FRAGMENT, true); /* so that a revision may have any size */
+    wire_bool(&request, PB_WATCH_CREATE_ATTRIBUTES, true);
+    wire_bool(&request, PB_WATCH_CREATE_AUTHORS, true);
+    wire_bool(&request, PB_WATCH_CREATE_KEYS_ONLY, !r->h->needs_values);
     wire_close(&request, opened);
     r->stream = grpc_stream_open(r->client->channel, PATH_WATCH, false, on_message, on_end, r);
     grpc_stream_send(r->stream, buf_slice(&request));

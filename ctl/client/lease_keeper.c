@@ -4,6 +4,7 @@
 #include "common/cleanup.h"
 #include "ctl/client/rpc.h"
 #include "fskeys/renewal.h"
+#include "proto/field_numbers.h"
 #include "proto/wire.h"
 
 static int64_t next_renewal_ns(const struct lease_keeper *k)
@@ -31,7 +32,7 @@ static void renew(void *arg)
     struct lease_keeper *k = arg;
     CLEANUP(buf_fini) struct buf request = {0};
 
-    wire_int(&request, 1, k->id);
+    wire_int(&request, PB_LEASE_KEEP_ALIVE_ID, k->id);
     if (k->renewal) /* it has reached its deadline */
         grpc_cancel(k->renewal);
     k->renewal =
@@ -55,7 +56,7 @@ enum status lease_keeper_grant(struct lease_keeper *k, struct client *c, int64_t
 
     lease_keeper_stop(k);
     arena_init(&arena);
-    wire_int(&request, 1, ttl_s);
+    wire_int(&request, PB_LEASE_GRANT_TTL, ttl_s);
     RETURN_IF_ERROR(rpc_call(c, RPC_LEASE_GRANT, buf_slice(&request), &arena, &granted, ret_error));
     lease_keeper_adopt(k, c, granted->id, ttl_s);
     loop_timer_set(c->loop, &k->timer, next_renewal_ns(k));

@@ -8,6 +8,7 @@
 
 #include "common/cleanup.h"
 #include "ctl/client/secret.h"
+#include "proto/field_numbers.h"
 #include "proto/rpc.pb-c.h"
 #include "proto/wire.h"
 
@@ -18,8 +19,8 @@ static enum status authenticate(struct client *c, struct slice name, struct slic
     enum status st;
 
     buf_reserve(&request, name.len + password.len + 32); /* a reallocation would leave a copy of the password behind */
-    wire_bytes(&request, 1, name);
-    wire_bytes(&request, 2, password);
+    wire_bytes(&request, PB_AUTHENTICATE_NAME, name);
+    wire_bytes(&request, PB_AUTHENTICATE_PASSWORD, password);
     grpc_channel_set_token(c->channel, slice_of(NULL, 0));
     st = client_call_voter(c, rpc_methods[RPC_AUTHENTICATE].path, buf_slice(&request), &response, ret_error);
     if (st == ST_AUTH_NOT_ENABLED) /* no token is needed */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/client/methods.h"
 
+#include "common/array.h"
 #include "fskeys/request.h"
 #include "proto/auth.pb-c.h"
 #include "proto/report.pb-c.h"
@@ -75,7 +76,7 @@ static const struct {
 
 bool status_has_rule(enum status st, unsigned rules)
 {
-    for (size_t i = 0; i < sizeof retry_rules / sizeof *retry_rules; i++)
+    for (size_t i = 0; i < COUNT_OF(retry_rules); i++)
         if (retry_rules[i].status == st)
             return retry_rules[i].rules & rules;
     return rules & RETRY_LATER && status_grpc_code(st) == GRPC_UNAVAILABLE;

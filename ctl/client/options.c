@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
 #include "fskeys/machine_endpoints.h"
@@ -44,7 +45,7 @@ static const struct option_row rows[] = {
     {"w", OPTION_REFUSED, 0, "simple", 0, 0, "raftctl has one output format: leave the option out"},
     {"hex", OPTION_REFUSED_BOOL, 0, NULL, 0, 0, "raftctl has one output format: leave the option out"},
 };
-#define ROW_COUNT (sizeof rows / sizeof *rows)
+#define ROW_COUNT COUNT_OF(rows)
 #define UNSUPPORTED_ROW_COUNT 11 /* from keepalive-time on */
 const struct option_table client_connection_options = {.rows = rows, .row_count = ROW_COUNT - UNSUPPORTED_ROW_COUNT};
 const struct option_table client_options = {.rows = rows, .row_count = ROW_COUNT, .env_prefix = CLIENT_ENVIRONMENT};
@@ -73,7 +74,7 @@ static bool is_ignored_variable(const char *variable)
     const char *name = variable + sizeof CLIENT_ENVIRONMENT; /* skips the '_' too */
     size_t len = strcspn(name, "=");
 
-    for (size_t i = 0; i < sizeof ignored_variables / sizeof *ignored_variables; i++)
+    for (size_t i = 0; i < COUNT_OF(ignored_variables); i++)
         if (strlen(ignored_variables[i]) == len && memcmp(ignored_variables[i], name, len) == 0)
             return true;
     return false;
@@ -106,7 +107,7 @@ static enum status apply_defaults(const struct option_table *table, void *conf, 
         return ST_OK;
     ((struct client_conf *)conf)->uses_defaults = true;
     RETURN_IF_ERROR(env_file_read(file, CLIENT_DEFAULTS_FILE, ret_error));
-    for (size_t i = 0; i < sizeof default_options / sizeof *default_options; i++) {
+    for (size_t i = 0; i < COUNT_OF(default_options); i++) {
         const char *name = default_options[i].name, *value = env_file_get(file, default_options[i].variable);
         if (strcmp(name, "endpoints") == 0)
             value = machine_endpoints_text(file);

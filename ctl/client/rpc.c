@@ -5,6 +5,7 @@
 
 #include "common/cleanup.h"
 #include "ctl/client/retry.h"
+#include "proto/field_numbers.h"
 #include "proto/strings.h"
 #include "proto/wire.h"
 
@@ -62,7 +63,7 @@ enum status rpc_revoke_lease(struct client *c, int64_t id, struct error *ret_err
     CLEANUP(buf_fini) struct buf request = {0};
     struct error ignored;
 
-    wire_int(&request, 1, id);
+    wire_int(&request, PB_LEASE_REVOKE_ID, id);
     return rpc_send(c, RPC_LEASE_REVOKE, buf_slice(&request), ret_error ? ret_error : &ignored);
 }
 

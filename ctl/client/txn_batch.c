@@ -11,6 +11,7 @@
 #include "ctl/client/rpc.h"
 #include "fskeys/request.h"
 #include "proto/attributes.h"
+#include "proto/field_numbers.h"
 #include "proto/wire.h"
 
 #define ETCD_PUT_OVERHEAD_BYTES 256u /* what etcd counts against its quota for each put, besides the key and the value */
@@ -86,15 +87,15 @@ static size_t count_fields(struct slice fields)
 /* The key lies in the lock namespace of c->key: a user who may write that may write it, and no deleted range contains it. */
 static void put_absent_key(const struct txn_batch *c, struct buf *txn)
 {
-    size_t op = wire_open(txn, TXN_ELSE), put = wire_open(txn, 2);
+    size_t op = wire_open(txn, TXN_ELSE), put = wire_open(txn, PB_REQUEST_OP_REQUEST_PUT);
     CLEANUP(buf_fini) struct buf key = {0};
 
     buf_append(&key, LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES);
     buf_append_slice(&key, c->key);
     buf_append_byte(&key, 0);
     buf_printf(&key, "nowhere-%016llx", (unsigned long long)rng_seed_from_system()); /* a transaction must not write a key twice */
-    wire_bytes(txn, 1, buf_slice(&key));
-    wire_bool(txn, 5, true); /* ignore_value */
+    wire_bytes(txn, PB_PUT_KEY, buf_slice(&key));
+    wire_bool(txn, PB_PUT_IGNORE_VALUE, true);
     wire_close(txn, put);
     wire_close(txn, op);
 }

@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
@@ -196,7 +197,7 @@ static void print_entries(struct entries *e, int64_t limit, bool is_json)
     const struct entry *last = NULL;
     struct table json;
 
-    table_init(&json, json_columns, sizeof json_columns / sizeof *json_columns, true);
+    table_init(&json, json_columns, COUNT_OF(json_columns), true);
     if (e->count)
         qsort(e->list, e->count, sizeof *e->list, compare);
     for (size_t i = 0; i < e->count; i++) {

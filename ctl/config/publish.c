@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
@@ -334,7 +335,7 @@ static enum status parse_waves(struct publisher *p, const struct command_call *c
     static const char *const dependent[] = {"soak", "canary", "max-failed", "hold"};
     const struct publish_conf *conf = p->conf;
 
-    for (size_t i = 0; !conf->waves && i < sizeof dependent / sizeof *dependent; i++)
+    for (size_t i = 0; !conf->waves && i < COUNT_OF(dependent); i++)
         if (command_has_option(call, dependent[i]))
             return error_set(ret_error, ST_NOT_UNDERSTOOD, "--%s needs --waves; add it, for example --waves 1,10%%,100%%", dependent[i]);
     p->options = (struct rollout_options){.mode = mode_of(conf),

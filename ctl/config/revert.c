@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "common/cleanup.h"
+#include "common/units.h"
 #include "ctl/config/commands.h"
 #include "ctl/config/revert_checks.h"
 #include "ctl/config/rollback.h"
@@ -449,10 +450,9 @@ static const struct option_row rows[] = {
 
 static enum status parse_revision(const char *text, int64_t *ret_rev, struct error *ret_error)
 {
-    char *end;
-    long long rev = strtoll(text, &end, 10);
+    int64_t rev;
 
-    if (end == text || *end || rev < 2 || rev == INT64_MAX)
+    if (!units_parse_integer(text, &rev) || rev < 2 || rev == INT64_MAX)
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "\"%s\" is not a revision that can be reverted; give a number from the first column of raftctl log", text);
     *ret_rev = rev;

@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/escape.h"
 #include "ctl/tree/git_filters.h"
@@ -43,7 +44,7 @@ static void add_gitignore(struct source *s, const char *path, struct slice text)
 {
     static const char *const names[] = {".gitignore", ".git/info/exclude"};
 
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+    for (size_t i = 0; i < COUNT_OF(names); i++) {
         size_t dir_len = strlen(path) - strlen(names[i]);
         CLEANUP(buf_fini) struct buf base = {0};
 

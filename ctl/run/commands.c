@@ -10,6 +10,7 @@
 #include <sys/statfs.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/log.h"
 #include "ctl/run/requests.h"
@@ -93,7 +94,7 @@ static void handle_events(struct supervisor *s, int64_t deadline_ns)
     for (size_t i = 0; i < UNIT_COUNT; i++) /* instances come last in the list, and do not notify */
         notifiers[i] = (struct pollfd){i < s->services.count ? s->services.list[i].process.notify_fd : -1, POLLIN, 0};
     listener->fd = unused ? s->listener : -1;
-    poll(fds, sizeof fds / sizeof *fds, get_poll_timeout_ms(deadline_ns));
+    poll(fds, COUNT_OF(fds), get_poll_timeout_ms(deadline_ns));
     for (size_t i = 0; i < UNIT_COUNT; i++)
         if (notifiers[i].revents)
             service_receive(&s->services.list[i]);

@@ -3,6 +3,7 @@
 
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "ctl/setup/machine/manager.h"
 #include "net/socket/unix_packet.h"
@@ -38,7 +39,7 @@ static void respond(struct request *r, enum manager_result result, const char *t
 
 static enum status change_service(struct request *r, const char *verb, struct service *s, struct error *ret_error)
 {
-    for (const struct verb *v = verbs; v < verbs + sizeof verbs / sizeof *verbs; v++) {
+    for (const struct verb *v = verbs; v < verbs + COUNT_OF(verbs); v++) {
         if (strcmp(verb, v->name) != 0)
             continue;
         if (v->persists)

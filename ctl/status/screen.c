@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <inttypes.h>
 
+#include "common/array.h"
 #include "common/escape.h"
 #include "common/units.h"
 #include "ctl/client/table.h"
@@ -149,7 +150,7 @@ static void append_members(const Raftfs__ClusterReport *r, bool shows_all, struc
     unsigned replica_rows = 0;
     struct table t;
 
-    table_init(&t, columns, sizeof columns / sizeof *columns, false);
+    table_init(&t, columns, COUNT_OF(columns), false);
     for (size_t i = 0; i < r->n_members; i++) {
         const Raftfs__MemberReport *m = r->members[i];
         if (is_folded && is_replica(m) && (replica_rows == REPLICA_ROWS_MAX || severity_of(m->severity) < SEVERITY_WARNING))

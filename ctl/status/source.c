@@ -8,6 +8,7 @@
 #include "ctl/client/secret.h"
 #include "ctl/status/limited.h"
 #include "fskeys/request.h"
+#include "proto/field_numbers.h"
 #include "proto/fields.h"
 #include "proto/wire.h"
 #include "raftd/report/diagnosis.h"
@@ -59,8 +60,8 @@ static enum status call_report(struct report_source *s, struct arena *a, Raftfs_
 
     if (s->sends_password) {
         buf_reserve(&request, s->client.user.len + s->client.password.len + CREDENTIALS_OVERHEAD_BYTES); /* never reallocated */
-        wire_bytes(&request, 1, s->client.user);
-        wire_bytes(&request, 2, s->client.password);
+        wire_bytes(&request, PB_AUTHENTICATE_NAME, s->client.user);
+        wire_bytes(&request, PB_AUTHENTICATE_PASSWORD, s->client.password);
     }
     st = rpc_call(&s->client, RPC_REPORT, buf_slice(&request), a, &report, ret_error);
     if (st == ST_PERMISSION_DENIED) /* every user may get the report */

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/limits.h"
 #include "common/mem.h"
@@ -64,7 +65,7 @@ static char **make_environment(void)
     for (char **v = environ; *v; v++) {
         bool is_dropped = false;
 
-        for (size_t i = 0; i < sizeof dropped / sizeof *dropped; i++)
+        for (size_t i = 0; i < COUNT_OF(dropped); i++)
             is_dropped |= strncmp(*v, dropped[i], strlen(dropped[i])) == 0;
         if (!is_dropped)
             list[count++] = *v;
@@ -77,7 +78,7 @@ static char **make_environment(void)
 static enum status start(struct reader *r, const char *const *words)
 {
     const char *const first[] = {"git", "-C", buf_text(&r->cwd)};
-    size_t count = 0, first_count = sizeof first / sizeof *first;
+    size_t count = 0, first_count = COUNT_OF(first);
     const char **argv;
     enum status st;
 
@@ -248,7 +249,7 @@ static enum status run_ls_tree(struct reader *r, const char *commit)
     const char *const first[] = {"--literal-pathspecs", "ls-tree", "-r", "-t", "-z", "--full-tree", commit, "--"};
     const char *prefix = buf_text(&r->prefix);
     CLEANUP(free_cleanup) const char **words = mem_zero(sizeof first + (strlen(prefix) + 2) * sizeof *words);
-    size_t count = sizeof first / sizeof *first;
+    size_t count = COUNT_OF(first);
     CLEANUP(buf_fini) struct buf paths = {0};
 
     memcpy(words, first, sizeof first);

@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
@@ -11,6 +12,7 @@
 #include "ctl/tree/entry.h"
 #include "ctl/tree/signature.h"
 #include "fskeys/ns.h"
+#include "proto/field_numbers.h"
 #include "proto/sync.pb-c.h"
 #include "proto/wire.h"
 
@@ -73,7 +75,7 @@ static struct manifest_entry *find_near(const struct manifest *m, const char *pa
 {
     const size_t nearby[] = {at + 1, at, at - 1};
 
-    for (size_t i = 0; i < sizeof nearby / sizeof *nearby; i++)
+    for (size_t i = 0; i < COUNT_OF(nearby); i++)
         if (nearby[i] < m->count && strcmp(m->entries[nearby[i]].path, path) == 0)
             return &m->entries[nearby[i]];
     return NULL;
@@ -369,50 +371,50 @@ enum status manifest_plan(struct manifest *m, const struct listing *l, struct sl
 
 void manifest_encode(const struct manifest *m, struct buf *out)
 {
-    wire_bytes(out, 1, m->prefix);
-    wire_int(out, 2, m->rev);
+    wire_bytes(out, PB_SYNC_MANIFEST_PREFIX, m->prefix);
+    wire_int(out, PB_SYNC_MANIFEST_REVISION, m->rev);
     for (size_t i = 0; i < m->count; i++) {
         const struct manifest_entry *e = &m->entries[i];
-        size_t opened = wire_open(out, 3);
-        wire_text(out, 1, e->path);
-        wire_uint(out, 2, e->mode);
-        wire_int(out, 3, e->mod_rev);
-        wire_int(out, 4, e->mod_time_ns);
-        wire_bytes(out, 5, slice_of(e->sha256, sizeof e->sha256));
-        wire_uint(out, 6, e->identity.inode);
-        wire_int(out, 7, e->identity.size);
-        wire_int(out, 8, e->identity.mtime_ns);
-        wire_int(out, 9, e->identity.ctime_ns);
-        wire_bool(out, 10, e->is_shared);
-        wire_uint(out, 11, e->withheld);
-        wire_uint(out, 12, e->rights);
-        wire_uint(out, 13, e->revoked);
-        wire_uint(out, 14, e->original);
+        size_t opened = wire_open(out, PB_SYNC_MANIFEST_ENTRIES);
+        wire_text(out, PB_SYNC_ENTRY_PATH, e->path);
+        wire_uint(out, PB_SYNC_ENTRY_MODE, e->mode);
+        wire_int(out, PB_SYNC_ENTRY_MOD_REVISION, e->mod_rev);
+        wire_int(out, PB_SYNC_ENTRY_MOD_TIME, e->mod_time_ns);
+        wire_bytes(out, PB_SYNC_ENTRY_SHA256, slice_of(e->sha256, sizeof e->sha256));
+        wire_uint(out, PB_SYNC_ENTRY_INODE, e->identity.inode);
+        wire_int(out, PB_SYNC_ENTRY_SIZE, e->identity.size);
+        wire_int(out, PB_SYNC_ENTRY_MTIME_NS, e->identity.mtime_ns);
+        wire_int(out, PB_SYNC_ENTRY_CTIME_NS, e->identity.ctime_ns);
+        wire_bool(out, PB_SYNC_ENTRY_SHARED, e->is_shared);
+        wire_uint(out, PB_SYNC_ENTRY_WITHHELD, e->withheld);
+        wire_uint(out, PB_SYNC_ENTRY_RIGHTS, e->rights);
+        wire_uint(out, PB_SYNC_ENTRY_REVOKED, e->revoked);
+        wire_uint(out, PB_SYNC_ENTRY_ORIGINAL, e->original);
         wire_close(out, opened);
     }
-    wire_uint(out, 4, m->layout);
-    wire_bool(out, 5, m->was_empty);
+    wire_uint(out, PB_SYNC_MANIFEST_LAYOUT, m->layout);
+    wire_bool(out, PB_SYNC_MANIFEST_WAS_EMPTY, m->was_empty);
     for (size_t i = 0; i < m->change_count; i++) {
         const struct local_change *c = &m->changes[i];
-        size_t opened = wire_open(out, 6);
-        wire_text(out, 1, c->path);
-        wire_uint(out, 2, c->kind);
-        wire_bool(out, 3, c->is_foreign);
-        wire_uint(out, 4, c->old.mode);
-        wire_uint(out, 5, c->old.uid);
-        wire_uint(out, 6, c->old.gid);
-        wire_uint(out, 7, c->original);
+        size_t opened = wire_open(out, PB_SYNC_MANIFEST_CHANGES);
+        wire_text(out, PB_SYNC_CHANGE_PATH, c->path);
+        wire_uint(out, PB_SYNC_CHANGE_KIND, c->kind);
+        wire_bool(out, PB_SYNC_CHANGE_FOREIGN, c->is_foreign);
+        wire_uint(out, PB_SYNC_CHANGE_MODE, c->old.mode);
+        wire_uint(out, PB_SYNC_CHANGE_UID, c->old.uid);
+        wire_uint(out, PB_SYNC_CHANGE_GID, c->old.gid);
+        wire_uint(out, PB_SYNC_CHANGE_ORIGINAL, c->original);
         wire_close(out, opened);
     }
-    wire_bytes(out, 7, m->signer);
-    wire_bytes(out, 8, m->signature);
-    wire_uint(out, 9, m->cluster_id);
-    wire_bool(out, 10, m->is_first);
-    wire_bool(out, 11, m->is_none);
-    wire_bytes(out, 12, m->source);
-    wire_uint(out, 13, m->dir.mode);
-    wire_uint(out, 14, m->dir.uid);
-    wire_uint(out, 15, m->dir.gid);
+    wire_bytes(out, PB_SYNC_MANIFEST_SIGNER, m->signer);
+    wire_bytes(out, PB_SYNC_MANIFEST_SIGNATURE, m->signature);
+    wire_uint(out, PB_SYNC_MANIFEST_CLUSTER_ID, m->cluster_id);
+    wire_bool(out, PB_SYNC_MANIFEST_FIRST, m->is_first);
+    wire_bool(out, PB_SYNC_MANIFEST_NONE, m->is_none);
+    wire_bytes(out, PB_SYNC_MANIFEST_SOURCE, m->source);
+    wire_uint(out, PB_SYNC_MANIFEST_DIR_MODE, m->dir.mode);
+    wire_uint(out, PB_SYNC_MANIFEST_DIR_UID, m->dir.uid);
+    wire_uint(out, PB_SYNC_MANIFEST_DIR_GID, m->dir.gid);
 }
 
 static bool is_below_root(const char *path)

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
@@ -311,7 +312,7 @@ static void remove_unfinished(const struct segment_writer *w)
     static const char *const suffixes[] = {".tdb.tmp", ".keys.tmp", ".keys"};
     char path[MVCC_FILE_BYTES];
 
-    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+    for (size_t i = 0; i < COUNT_OF(suffixes); i++) {
         segment_file(path, w->dir, w->sequence, suffixes[i]);
         unlink(path);
     }

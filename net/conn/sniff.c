@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "common/array.h"
+
 #define PEER_MAGIC_OFFSET 12 /* after the frame's header and kind */
 
 static bool has_at(struct slice bytes, size_t offset, const char *text)
@@ -27,7 +29,7 @@ enum sniffed_protocol sniff_protocol(struct slice first_bytes)
         {0, "\x15\x03", SNIFFED_TLS},              /* an alert */
     };
 
-    for (size_t i = 0; i < sizeof signatures / sizeof *signatures; i++)
+    for (size_t i = 0; i < COUNT_OF(signatures); i++)
         if (has_at(first_bytes, signatures[i].offset, signatures[i].text))
             return signatures[i].protocol;
     return SNIFFED_UNKNOWN;

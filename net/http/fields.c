@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "common/decimal.h"
+
 enum { METHOD = 1, SCHEME = 2, PATH = 4, AUTHORITY = 8 };
 
 /* RFC 9113 8.2.1: visible ASCII without upper case. Only the first character may be a colon. */
@@ -45,11 +47,9 @@ static void add_length(struct http_fields *f, struct slice value)
 {
     uint64_t length = 0;
 
-    f->is_broken |= !value.len || value.len > 18 || f->has_length;
-    for (size_t i = 0; i < value.len && !f->is_broken; i++) {
-        f->is_broken = value.data[i] < '0' || value.data[i] > '9';
-        length = length * 10 + (value.data[i] - '0');
-    }
+    f->is_broken |= value.len > 18 || f->has_length;
+    if (!f->is_broken)
+        f->is_broken = !decimal_parse(value, UINT64_MAX, &length);
     f->has_length = true;
     f->length = length;
 }

@@ -4,6 +4,8 @@
 #include <openssl/ssl.h>
 #include <string.h>
 
+#include "common/array.h"
+
 #define ALWAYS_ENABLED "" /* TLS 1.3 suites cannot be configured */
 
 struct cipher {
@@ -43,8 +45,8 @@ static const struct cipher weak_ciphers[] = {
     {"TLS_RSA_WITH_3DES_EDE_CBC_SHA", NULL},
     {"TLS_RSA_WITH_RC4_128_SHA", NULL},
 };
-#define STRONG_COUNT (sizeof strong_ciphers / sizeof *strong_ciphers)
-#define WEAK_COUNT (sizeof weak_ciphers / sizeof *weak_ciphers)
+#define STRONG_COUNT COUNT_OF(strong_ciphers)
+#define WEAK_COUNT COUNT_OF(weak_ciphers)
 
 static void add_word(struct buf *list, char separator, const char *word)
 {

@@ -10,6 +10,7 @@
 #include <unistd.h>
 #include <yaml.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
@@ -20,7 +21,6 @@
 #include "raftd/config/conf.h"
 #include "raftd/config/conf_keys.h"
 
-#define COUNT_OF(array) (sizeof(array) / sizeof *(array))
 #define NO_BREAK_SPACE "\xc2\xa0" /* comes with text that is copied from a web page */
 #define NUMBER_BYTES_MAX 40
 #define SHOWN_KEY_BYTES_MAX 80

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/config/conf_keys.h"
 
+#include "common/array.h"
 #include "common/suggest.h"
 #include "raftd/config/conf.h"
 
 #define WITHOUT "Without it"
-#define COUNT_OF(array) (sizeof(array) / sizeof *(array))
 
 static const char *const section_names[SECTION_COUNT] = {"", "client-transport-security", "peer-transport-security", "socket-options",
                                                          "discovery-config"};

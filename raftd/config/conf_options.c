@@ -8,6 +8,8 @@
 
 #include <stddef.h>
 
+#include "common/array.h"
+
 #define PEER_DEFAULT "http://localhost:2380"
 #define CLIENT_DEFAULT "http://localhost:2379"
 
@@ -307,5 +309,4 @@ static const struct option_row rows[] = {
 };
 /* clang-format on */
 
-const struct option_table conf_options = {
-    .rows = rows, .row_count = sizeof rows / sizeof *rows, .env_prefix = "ETCD", .old_prefix = "experimental-"};
+const struct option_table conf_options = {.rows = rows, .row_count = COUNT_OF(rows), .env_prefix = "ETCD", .old_prefix = "experimental-"};

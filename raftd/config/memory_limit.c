@@ -6,15 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/slice.h"
-
-static uint64_t lower(uint64_t a, uint64_t b)
-{
-    return MIN(a, b);
-}
+#include "common/u64.h"
 
 /* Returns the number that follows `label` at the start of a line, or UINT64_MAX for "max" and for a missing file or line. */
 static uint64_t read_limit(const char *path, const char *label)
@@ -46,7 +41,7 @@ static uint64_t lowest_limit(const char *root, const char *mount_point, const ch
     for (const char *end = path + strlen(path); end; end = memrchr(path, '/', (size_t)(end - path))) {
         char file[2 * PATH_MAX];
         snprintf(file, sizeof file, "%s%s%.*s/%s", root, mount_point, (int)(end - path), path, name);
-        bytes = lower(bytes, read_limit(file, label));
+        bytes = u64_min(bytes, read_limit(file, label));
     }
     return bytes;
 }
@@ -56,8 +51,8 @@ static uint64_t limit_below(const struct cgroup *c, const char *mount_point, con
 {
     if (!c->is_v1)
         return lowest_limit(c->root, mount_point, path, "memory.max", "");
-    return lower(lowest_limit(c->root, mount_point, path, "memory.limit_in_bytes", ""),
-                 lowest_limit(c->root, mount_point, path, "memory.stat", "hierarchical_memory_limit "));
+    return u64_min(lowest_limit(c->root, mount_point, path, "memory.limit_in_bytes", ""),
+                   lowest_limit(c->root, mount_point, path, "memory.stat", "hierarchical_memory_limit "));
 }
 
 static FILE *open_below(const char *root, const char *path)
@@ -130,7 +125,7 @@ static uint64_t limit_of_cgroup(const struct cgroup *c)
         if (!path)
             continue;
         is_mounted = true;
-        bytes = lower(bytes, limit_below(c, mount_point, path));
+        bytes = u64_min(bytes, limit_below(c, mount_point, path));
     }
     free(line);
     if (mounts)
@@ -163,7 +158,7 @@ uint64_t memory_limit_of_cgroups(const char *root)
     if (!list)
         return bytes;
     while (fgets(line, sizeof line, list))
-        bytes = lower(bytes, limit_of_line(line, root));
+        bytes = u64_min(bytes, limit_of_line(line, root));
     (void)fclose(list);
     return bytes;
 }
@@ -172,5 +167,5 @@ uint64_t memory_limit_detect(void)
 {
     long pages = sysconf(_SC_PHYS_PAGES);
 
-    return lower(pages > 0 ? (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE) : UINT64_MAX, memory_limit_of_cgroups(""));
+    return u64_min(pages > 0 ? (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE) : UINT64_MAX, memory_limit_of_cgroups(""));
 }

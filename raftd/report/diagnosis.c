@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "common/buf.h"
 #include "common/cleanup.h"
 #include "common/planted.h"
@@ -505,7 +506,7 @@ static bool keeps_up(const Raftfs__ClusterReport *r, const Raftfs__MemberReport 
                                                 PROBLEM_MEMBER_LAGGING};
     const Raftfs__MemberReport *reporter = report_find_member(r, r->reporter);
 
-    for (size_t i = 0; i < sizeof disabling / sizeof *disabling; i++)
+    for (size_t i = 0; i < COUNT_OF(disabling); i++)
         if (has_problem(r, m, disabling[i]))
             return false;
     if (m->is_indirect && reporter && is_voter(reporter)) /* the two could not replace the leader */
@@ -721,7 +722,7 @@ void report_diagnose(struct arena *a, Raftfs__ClusterReport *r)
     if (report_has_text(r->alarms, r->n_alarms, "NOSPACE")) /* etcd keeps the alarm of a removed member */
         add_cluster_alarm(a, r, PROBLEM_ALARM_NOSPACE, "writes are rejected, because space ran out on a former member",
                           "Run etcdctl alarm disarm.");
-    for (size_t i = 0; i < sizeof rules / sizeof *rules; i++)
+    for (size_t i = 0; i < COUNT_OF(rules); i++)
         apply_rule(a, r, &rules[i]);
     check_machines(a, r);
     check_authority(a, r);

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "common/decimal.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/sanitized.h"
@@ -108,12 +109,10 @@ struct account {
 static bool find_user(const char *text, struct account *ret_user)
 {
     const struct passwd *found = getpwnam(text);
-    unsigned long number;
-    char *end;
+    uint64_t number;
 
     if (!found) {
-        number = strtoul(text, &end, 10);
-        if (*text < '0' || *text > '9' || *end || number >= UINT32_MAX)
+        if (!decimal_parse(slice_of_text(text), UINT32_MAX - 1, &number))
             return false;
         found = getpwuid((uid_t)number);
         *ret_user = (struct account){.uid = (uid_t)number, .gid = (gid_t)number}; /* common in containers */

@@ -15,6 +15,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/mem.h"
 
 /* Newer than Debian 12's headers. */
@@ -180,9 +181,9 @@ void sandbox_paths_add_system(struct sandbox_paths *paths)
     sandbox_paths_add(paths, SANDBOX_READ, "/dev/urandom"); /* json-c before 0.16 exits if it cannot seed its hash tables from there */
     if (access(SUSE_CAS, R_OK) == 0)
         sandbox_paths_add(paths, SANDBOX_READ, SUSE_CAS);
-    for (size_t i = 0; i < sizeof files / sizeof *files; i++)
+    for (size_t i = 0; i < COUNT_OF(files); i++)
         sandbox_paths_add_renewable(paths, files[i]);
-    for (size_t i = 0; i < sizeof resolvers / sizeof *resolvers; i++)
+    for (size_t i = 0; i < COUNT_OF(resolvers); i++)
         if (access(resolvers[i], R_OK) == 0)
             sandbox_paths_add(paths, SANDBOX_READ, resolvers[i]);
     sandbox_paths_add(paths, SANDBOX_EXECUTE, "/proc/self/exe");

@@ -18,6 +18,7 @@
 #include <ucontext.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/log.h"
 
 /* clang-format off */
@@ -125,12 +126,12 @@ static int add_rules(scmp_filter_ctx filter)
 {
     int error = 0;
 
-    for (size_t i = 0; !error && i < sizeof allowed / sizeof *allowed; i++) {
+    for (size_t i = 0; !error && i < COUNT_OF(allowed); i++) {
         int call = seccomp_syscall_resolve_name(allowed[i]);
         if (call >= 0)
             error = seccomp_rule_add(filter, SCMP_ACT_ALLOW, call, 0);
     }
-    for (size_t i = 0; !error && i < sizeof families / sizeof *families; i++)
+    for (size_t i = 0; !error && i < COUNT_OF(families); i++)
         error = allow_if(filter, SCMP_SYS(socket), UINT32_MAX, (uint64_t)families[i]);
     /* Allow threads, but no processes. A filter cannot see the flags of clone3, which are in memory; on ENOSYS libraries use clone. */
     if (!error)

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -271,7 +272,7 @@ static void reload(void *arg)
     struct tls_context *all[] = {c->clients, c->peers, c->peer_dialer};
 
     c->has_new_problem = false;
-    for (size_t i = 0; i < sizeof all / sizeof *all; i++)
+    for (size_t i = 0; i < COUNT_OF(all); i++)
         if (all[i])
             tls_context_refresh(all[i]);
     if (!c->has_new_problem) /* the problem is gone, so log it again if it returns */
@@ -301,7 +302,7 @@ void certificates_deny(struct certificates *c, const uint64_t *ids, size_t count
     if (!tls_deny_list_set(c->denied, ids, count))
         return;
     log_info("tls.deny_list_changed", "refusing the keys of removed machines keys=%zu", count);
-    for (size_t i = 0; i < sizeof all / sizeof *all; i++)
+    for (size_t i = 0; i < COUNT_OF(all); i++)
         if (all[i])
             tls_context_check_connections(all[i]);
 }

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <signal.h>
 
+#include "common/array.h"
 #include "common/log.h"
 #include "common/log_output.h"
 #include "raftd/state/commands/command_table.h"
@@ -14,7 +15,7 @@ static const struct {
     int number;
     const char *name;
 } fatal_signals[] = {{SIGABRT, "SIGABRT"}, {SIGSEGV, "SIGSEGV"}, {SIGBUS, "SIGBUS"}, {SIGILL, "SIGILL"}, {SIGFPE, "SIGFPE"}};
-#define FATAL_SIGNAL_COUNT (sizeof fatal_signals / sizeof *fatal_signals)
+#define FATAL_SIGNAL_COUNT COUNT_OF(fatal_signals)
 
 /* Other threads see NULL: the entry is not the cause of their crashes. */
 static _Thread_local const struct node *volatile applying_node;

@@ -2,26 +2,16 @@
 #include "raftd/server/memory_guard.h"
 
 #include <inttypes.h>
-#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/u64.h"
 #include "raftd/server/allocator.h"
 
 #define KEPT_MESSAGES 4u /* a request of the largest size takes up to three times its size while it is handled */
 #define SLOW_NS NS_PER_S
 #define FAST_NS (100 * NS_PER_MS) /* above half of the memory, because peers and other threads do not poll the guard */
 #define LOG_INTERVAL_NS (60 * NS_PER_S)
-
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return MAX(a, b);
-}
-
-static uint64_t excess(uint64_t bytes, uint64_t limit)
-{
-    return bytes > limit ? bytes - limit : 0;
-}
 
 /* The last eighth is for the kernel's buffers, the program's code, and the request that is being decoded. */
 static uint64_t threshold(const struct memory_guard_limits *limits)
@@ -35,15 +25,15 @@ static uint64_t threshold(const struct memory_guard_limits *limits)
  */
 struct memory_verdict memory_guard_decide(const struct memory_guard_limits *limits, uint64_t used_bytes, struct grpc_holdings clients)
 {
-    uint64_t part = limits->memory_bytes / 16, floor = larger(part, KEPT_MESSAGES * limits->message_bytes);
-    uint64_t staying_bytes = excess(used_bytes, clients.closing_bytes);
+    uint64_t part = limits->memory_bytes / 16, floor = u64_max(part, KEPT_MESSAGES * limits->message_bytes);
+    uint64_t staying_bytes = u64_minus(used_bytes, clients.closing_bytes);
     struct memory_verdict v = {.is_near_limit = staying_bytes > threshold(limits),
                                .kept_bytes = clients.open_bytes,
-                               .wait_bytes = larger(excess(threshold(limits), used_bytes) / 2, part / 16),
+                               .wait_bytes = u64_max(u64_minus(threshold(limits), used_bytes) / 2, part / 16),
                                .wait_ns = used_bytes > limits->memory_bytes / 2 ? FAST_NS : SLOW_NS};
 
     if (v.is_near_limit && clients.open_bytes > floor)
-        v.kept_bytes = larger(excess(clients.open_bytes, staying_bytes - (threshold(limits) - part)), floor);
+        v.kept_bytes = u64_max(u64_minus(clients.open_bytes, staying_bytes - (threshold(limits) - part)), floor);
     return v;
 }
 

@@ -8,11 +8,10 @@
 #ifndef TESTS_GENERATOR_CHOICES_H
 #define TESTS_GENERATOR_CHOICES_H
 
+#include "common/array.h"
 #include "common/invariant.h"
 #include "common/rng.h"
 #include "common/slice.h"
-
-#define COUNT_OF(array) (sizeof(array) / sizeof *(array))
 
 struct choices {
     struct rng *rng; /* NULL: the choices are `bytes` */

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "common/array.h"
 #include "common/metrics.h"
 #include "common/units.h"
 #include "ctl/client/table.h"
@@ -116,7 +117,7 @@ void overview_table(const struct overview *o, bool is_json, struct buf *out)
         if (needs_user(&o->fleet->hosts[i]))
             columns[USER_COLUMN].heading = "USER";
     }
-    table_init(&t, columns, sizeof columns / sizeof *columns, is_json);
+    table_init(&t, columns, COUNT_OF(columns), is_json);
     for (size_t i = 0; i < o->fleet->count; i++)
         add_row(&t, o, &o->fleet->hosts[i]);
     table_format(&t, out);
@@ -135,7 +136,7 @@ void overview_metrics(const struct overview *o, struct buf *out)
     metrics_label(&m, "path", prefix_without_slash(o->prefix));
     metrics_share_labels(&m);
     metrics_family(&m, "raftfs_rollout_hosts", METRIC_GAUGE, "Hosts that sync the directory, by state.");
-    for (size_t i = 0; i < sizeof labels / sizeof *labels; i++) {
+    for (size_t i = 0; i < COUNT_OF(labels); i++) {
         size_t count = 0;
         for (const struct host *h = hosts; h < end; h++)
             count += strcmp(label_of(o, h), labels[i]) == 0;

@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/rollout/hosts/waves.h"
 
+#include "common/decimal.h"
+
 #define PERCENT 100u
 #define SIZE_MAX_HOSTS 10000000u
 
 static bool parse_size(struct slice text, struct wave_size *ret_size)
 {
-    struct wave_size size = {0, text.len && text.data[text.len - 1] == '%'};
+    bool is_percent = text.len && text.data[text.len - 1] == '%';
+    uint64_t number;
 
-    text.len -= size.is_percent;
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9' || size.number > SIZE_MAX_HOSTS)
-            return false;
-        size.number = 10 * size.number + (size_t)(text.data[i] - '0');
-    }
-    *ret_size = size;
-    return size.number && size.number <= (size.is_percent ? PERCENT : SIZE_MAX_HOSTS);
+    text.len -= is_percent;
+    if (!decimal_parse(text, is_percent ? PERCENT : SIZE_MAX_HOSTS, &number) || !number)
+        return false;
+    *ret_size = (struct wave_size){(size_t)number, is_percent};
+    return true;
 }
 
 enum status waves_parse(const char *text, struct wave_options *o, struct error *ret_error)

@@ -4,6 +4,7 @@
 #include "common/cleanup.h"
 #include "ctl/client/store_view.h"
 #include "ctl/rollout/plan/plan.h"
+#include "proto/field_numbers.h"
 #include "proto/fields.h"
 #include "proto/wire.h"
 
@@ -35,8 +36,8 @@ static enum status create(struct client *c, struct error *ret_error)
     int64_t rev = 0;
     enum status st;
 
-    wire_int(&request, 1, ENDLESS_TTL_S);
-    wire_int(&request, 2, lease_id(c));
+    wire_int(&request, PB_LEASE_GRANT_TTL, ENDLESS_TTL_S);
+    wire_int(&request, PB_LEASE_GRANT_ID, lease_id(c));
     st = rpc_send(c, RPC_LEASE_GRANT, buf_slice(&request), ret_error);
     if (st != ST_OK && st != ST_LEASE_EXISTS)
         return st;

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "common/cleanup.h"
+#include "common/decimal.h"
 #include "ctl/tree/editor_files.h"
 #include "ctl/tree/note.h"
 #include "net/tls/digest.h"
@@ -155,16 +156,14 @@ struct ticket ticket_decode(const Mvccpb__KeyValue *kv)
 {
     struct slice name = kv ? value_of(kv) : slice_of(NULL, 0), digits = slice_cut_at(&name, ' ');
     struct ticket t = {.rev = kv ? kv->mod_revision : 0};
-    int64_t id = 0;
+    const uint64_t id_max = INT64_MAX - 8; /* all releases must agree on which tickets are valid */
+    uint64_t id;
 
-    for (size_t i = 0; i < digits.len; i++) {
-        if (digits.data[i] < '0' || digits.data[i] > '9' || id >= INT64_MAX / 10)
-            return t;
-        id = 10 * id + (digits.data[i] - '0');
-    }
+    if (!decimal_parse(digits, id_max, &id))
+        return t;
     for (enum ticket_kind kind = TICKET_PREPARE; id && kind <= TICKET_WITHDRAWN; kind++)
         if (slice_is(name, ticket_names[kind]))
-            t = (struct ticket){kind, id, t.rev};
+            t = (struct ticket){kind, (int64_t)id, t.rev};
     return t;
 }
 

@@ -15,6 +15,7 @@
 #include "ctl/tree/path.h"
 #include "fskeys/ns.h"
 #include "proto/attributes.h"
+#include "proto/field_numbers.h"
 #include "proto/pending.h"
 #include "proto/wire.h"
 
@@ -264,8 +265,8 @@ static void grant_lease(struct attempt *a, struct client *c)
     unsigned repeats = 0;
     enum status st;
 
-    wire_int(&request, 1, ENDLESS_TTL_S);
-    wire_int(&request, 2, id);
+    wire_int(&request, PB_LEASE_GRANT_TTL, ENDLESS_TTL_S);
+    wire_int(&request, PB_LEASE_GRANT_ID, id);
     do
         st = rpc_send(c, RPC_LEASE_GRANT, buf_slice(&request), &why);
     while (rpc_should_repeat(c, st, &repeats));

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "ctl/client/table.h"
 #include "ctl/tree/note.h"
@@ -118,7 +119,7 @@ void records_print(const struct records *rs, int64_t shown_live_rev, struct slic
     };
     struct table t;
 
-    table_init(&t, columns, sizeof columns / sizeof *columns, is_json);
+    table_init(&t, columns, COUNT_OF(columns), is_json);
     for (size_t i = rs->count; i--;) {
         struct record shown = rs->list[i];
         bool is_live = rs->live_rev && shown.rev == rs->live_rev;

@@ -24,7 +24,7 @@ static enum status wait_for(struct rollout *r, int64_t patience_ns, poll_fn fn, 
     return st;
 }
 
-static bool is_late(const struct rollout *r, const struct poll *p)
+static bool is_late(const struct rollout *r, const struct poll_round *p)
 {
     return p->start_ns - r->since_ns > r->options->waves.answer_ns;
 }
@@ -50,7 +50,7 @@ static enum status read_hosts(struct rollout *r, struct error *ret_error)
 
 /* ---- the reason ---- */
 
-bool outcome_is_interrupted(struct rollout *r, struct poll *p)
+bool outcome_is_interrupted(struct rollout *r, struct poll_round *p)
 {
     enum interrupt kind = interrupt_take();
 
@@ -123,7 +123,7 @@ static enum status fail(struct rollout *r, const char *state, const char *step, 
 
 /* ---- returning ---- */
 
-static enum status poll_return(void *arg, struct poll *p, struct error *ret_error)
+static enum status poll_return(void *arg, struct poll_round *p, struct error *ret_error)
 {
     struct rollout *r = arg;
     size_t pending = 0;
@@ -172,7 +172,7 @@ static enum status fail_after_return(struct rollout *r, struct buf *state, struc
     return fail(r, buf_text(state), "Remove the cause, and publish again; for the hosts, see raftctl rollout", ret_error);
 }
 
-static enum status poll_stop(void *arg, struct poll *p, struct error *ret_error)
+static enum status poll_stop(void *arg, struct poll_round *p, struct error *ret_error)
 {
     struct rollout *r = arg;
 
@@ -244,7 +244,7 @@ static enum status try_rollback(struct rollout *r, struct liveness *live, struct
 }
 
 /* It is repeated after a conflict with another writer. */
-static enum status poll_rollback(void *arg, struct poll *p, struct error *ret_error)
+static enum status poll_rollback(void *arg, struct poll_round *p, struct error *ret_error)
 {
     struct rollout *r = arg;
     struct liveness live = {0};
@@ -302,7 +302,7 @@ static void show_progress(struct rollout *r)
 }
 
 /* A later revision proves nothing by itself, because it can be a rollback. So the files must be live, and the hosts must have seen that. */
-static enum status check_files(struct rollout *r, struct poll *p, struct error *ret_error)
+static enum status check_files(struct rollout *r, struct poll_round *p, struct error *ret_error)
 {
     CLEANUP(buf_fini) struct buf file = {0}, path = {0};
     struct liveness live = {0};
@@ -341,7 +341,7 @@ static bool has_proof(const struct rollout *r)
     return false;
 }
 
-static enum status poll_verdict(void *arg, struct poll *p, struct error *ret_error)
+static enum status poll_verdict(void *arg, struct poll_round *p, struct error *ret_error)
 {
     struct rollout *r = arg;
     char change[sizeof "revision 9223372036854775807"];

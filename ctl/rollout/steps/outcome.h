@@ -6,7 +6,7 @@
 #include "ctl/rollout/steps/rollout.h"
 
 /* Ends the poll, and sets the reason, after a signal or a hangup (ctl/client/interrupt.h). */
-bool outcome_is_interrupted(struct rollout *r, struct poll *p);
+bool outcome_is_interrupted(struct rollout *r, struct poll_round *p);
 /* Sets the reason from a host that has failed, unless that has been named already. `change` is what it may have rejected. */
 void outcome_blame(struct rollout *r, const char *change);
 /* Keeps the first host that has failed for the record. Call it after each judgment, because the next report replaces its error. */

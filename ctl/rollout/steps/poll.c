@@ -14,7 +14,7 @@ enum status poll_until(struct client *c, int64_t patience_ns, poll_fn fn, void *
 {
     loop_run_once(c->loop, 0); /* updates the loop's time */
     for (int64_t contact_ns = loop_now_ns(c->loop);;) {
-        struct poll p = {.start_ns = loop_now_ns(c->loop), .pause_ns = PAUSE_MIN_NS};
+        struct poll_round p = {.start_ns = loop_now_ns(c->loop), .pause_ns = PAUSE_MIN_NS};
         enum status st = fn(arg, &p, ret_error);
         bool is_transient = status_has_rule(st, RETRY_LATER) || st == ST_COMPACTED;
 

@@ -5,13 +5,13 @@
 
 #include "ctl/client/client.h"
 
-struct poll {
+struct poll_round {
     int64_t start_ns; /* of this poll, by the client's loop */
     int64_t pause_ns; /* the least pause after it, which the function may change. A slow poll gets a longer one, to bound the load */
     bool is_done;     /* set by the function */
 };
 
-typedef enum status (*poll_fn)(void *arg, struct poll *p, struct error *ret_error);
+typedef enum status (*poll_fn)(void *arg, struct poll_round *p, struct error *ret_error);
 
 /* Calls the function until it is done. Fails if that fails for good, or has kept failing for patience_ns while the store is unavailable. */
 enum status poll_until(struct client *c, int64_t patience_ns, poll_fn fn, void *arg, struct error *ret_error) MUST_CHECK;

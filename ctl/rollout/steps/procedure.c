@@ -84,7 +84,7 @@ static enum status try_turn(struct turn *t, struct error *ret_error)
     return ST_OK;
 }
 
-static enum status poll_turn(void *arg, struct poll *p, struct error *ret_error)
+static enum status poll_turn(void *arg, struct poll_round *p, struct error *ret_error)
 {
     struct turn *t = arg;
     struct rollout *r = t->rollout;
@@ -187,7 +187,7 @@ static enum status check_hosts(const struct rollout *r, struct error *ret_error)
 }
 
 /* A host that is still returning from a stopped rollout would be noted as unhealthy, and its next failure would not count. */
-static enum status poll_hosts(void *arg, struct poll *p, struct error *ret_error)
+static enum status poll_hosts(void *arg, struct poll_round *p, struct error *ret_error)
 {
     struct rollout *r = arg;
     const struct publication *publication = r->roster.publication;
@@ -273,7 +273,7 @@ struct saving {
     const struct changes *changes;
 };
 
-static enum status poll_save(void *arg, struct poll *p, struct error *ret_error)
+static enum status poll_save(void *arg, struct poll_round *p, struct error *ret_error)
 {
     const struct saving *s = arg;
 
@@ -332,7 +332,7 @@ static enum status write_changes(struct rollout *r, struct error *ret_error)
 }
 
 /* The plan is read after the reports, because its end explains why a host has left the candidate. */
-static enum status poll_waves(void *arg, struct poll *p, struct error *ret_error)
+static enum status poll_waves(void *arg, struct poll_round *p, struct error *ret_error)
 {
     struct rollout *r = arg;
     struct waves *w = &r->waves;
@@ -547,7 +547,7 @@ void rollout_prepare_revert(struct rollout *r, const struct rollout_change *chan
 
 enum status rollout_commit(struct rollout *r, struct changes *ch, int64_t *ret_rev, struct error *ret_error)
 {
-    bool is_sent = !outcome_is_interrupted(r, &(struct poll){0});
+    bool is_sent = !outcome_is_interrupted(r, &(struct poll_round){0});
     enum status st = ST_OK;
 
     *ret_rev = 0;

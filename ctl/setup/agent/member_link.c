@@ -12,6 +12,7 @@
 #include "ctl/setup/cluster/cluster.h"
 #include "ctl/setup/machine/client_config.h"
 #include "ctl/setup/machine/credentials.h"
+#include "proto/field_numbers.h"
 #include "proto/wire.h"
 
 #define REMOTE_PROBE_NS (60 * NS_PER_S) /* the keep-alive of a machine without a member; a cluster may have thousands */
@@ -58,7 +59,7 @@ static enum status request_members(struct member_link *r, const char *url, struc
     const Etcdserverpb__MemberListResponse *response = NULL;
     CLEANUP(buf_fini) struct buf request = {0};
 
-    wire_bool(&request, 1, true);
+    wire_bool(&request, PB_MEMBER_LIST_LINEARIZABLE, true);
     RETURN_IF_ERROR(connect_to(r, url, ret_error));
     RETURN_IF_ERROR(rpc_call(&r->client, RPC_MEMBERS, buf_slice(&request), &members->arena, &response, ret_error));
     members->list = response->members;

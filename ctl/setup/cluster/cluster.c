@@ -12,9 +12,9 @@
 #include "ctl/client/rpc.h"
 #include "ctl/setup/machine/machine.h"
 #include "fskeys/request.h"
+#include "proto/field_numbers.h"
 #include "proto/wire.h"
 
-#define IS_REPLICA_FIELD 1000
 #define REQUEST_TIMEOUT_NS (5 * NS_PER_S)
 #define RETRY_PAUSE_NS (200 * NS_PER_MS)
 #define QUIET_NS (7 * NS_PER_S) /* a cluster normally rejects a membership change for 5 s after the previous one */
@@ -129,9 +129,9 @@ enum status cluster_add_learner(struct client *c, const struct host *host, bool 
     struct buf request = {0};
     enum status st;
 
-    wire_text(&request, 1, host->peer_url);
-    wire_bool(&request, 2, true);
-    wire_bool(&request, IS_REPLICA_FIELD, is_replica);
+    wire_text(&request, PB_MEMBER_ADD_PEER_URLS, host->peer_url);
+    wire_bool(&request, PB_MEMBER_ADD_IS_LEARNER, true);
+    wire_bool(&request, PB_MEMBER_ADD_IS_REPLICA, is_replica);
     st = rpc_send(c, RPC_MEMBER_ADD, buf_slice(&request), ret_error);
     buf_fini(&request);
     if (st == ST_PEER_URL_EXISTS) /* an earlier attempt has succeeded after its timeout */
@@ -153,8 +153,8 @@ enum status cluster_move_member(struct client *c, const Etcdserverpb__Member *me
 
     if (field_has_text(member->peerurls, member->n_peerurls, host->peer_url))
         return ST_OK;
-    wire_uint(&request, 1, member->id);
-    wire_text(&request, 2, host->peer_url);
+    wire_uint(&request, PB_MEMBER_ID, member->id);
+    wire_text(&request, PB_MEMBER_UPDATE_PEER_URLS, host->peer_url);
     st = rpc_send(c, RPC_MEMBER_UPDATE, buf_slice(&request), ret_error);
     buf_fini(&request);
     if (st == ST_PEER_URL_EXISTS)

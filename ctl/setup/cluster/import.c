@@ -16,6 +16,7 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
@@ -215,7 +216,7 @@ static enum status restore(const char *backup, const struct host *host, int64_t 
 
     snprintf(cluster, sizeof cluster, "%s=%s", host->name, host->peer_url);
     snprintf(token, sizeof token, "%" PRIx64, rng_seed_from_system());
-    RETURN_IF_ERROR(conf_parse(&conf, sizeof argv / sizeof *argv, (char **)(uintptr_t)argv, no_variables, ret_error));
+    RETURN_IF_ERROR(conf_parse(&conf, COUNT_OF(argv), (char **)(uintptr_t)argv, no_variables, ret_error));
     RETURN_IF_ERROR(conf_check_self(&conf, ret_error));
     return backup_restore(&(struct restore_options){.path = backup, .conf = &conf, .bump_revision = bump_revision}, ret_error);
 }

@@ -2,6 +2,7 @@
 /* raftctl invitations and raftctl invitations revoke. */
 #include <stdio.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "ctl/admin/runner.h"
@@ -47,7 +48,7 @@ static enum status run_list(struct command_call *call, struct error *ret_error)
     CLEANUP(table_fini) struct table t = {0};
 
     registry_init(&registry, call->client);
-    table_init(&t, columns, sizeof columns / sizeof *columns, a->is_json);
+    table_init(&t, columns, COUNT_OF(columns), a->is_json);
     RETURN_IF_ERROR(registry_list(&registry, REGISTRY_INVITATIONS, add_row, &t, ret_error));
     table_print(&t);
     return ST_OK;

@@ -21,6 +21,7 @@
 #include "ctl/setup/machine/credentials.h"
 #include "ctl/setup/machine/machine.h"
 #include "ctl/setup/machine/member_config.h"
+#include "proto/field_numbers.h"
 #include "proto/wire.h"
 #include "raftd/datadir/data_dir.h"
 
@@ -159,7 +160,7 @@ static enum status promote(struct client *c, void *arg, struct error *ret_error)
     CLEANUP(buf_fini) struct buf request = {0};
     enum status st;
 
-    wire_uint(&request, 1, j->goal.member_id);
+    wire_uint(&request, PB_MEMBER_ID, j->goal.member_id);
     st = rpc_send(c, RPC_MEMBER_PROMOTE, buf_slice(&request), ret_error);
     return st == ST_MEMBER_NOT_LEARNER ? ST_OK : st;
 }

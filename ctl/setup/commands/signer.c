@@ -21,6 +21,7 @@
 #include "ctl/setup/machine/socket_ban.h"
 #include "proto/certificates.h"
 #include "proto/certificates.pb-c.h"
+#include "proto/field_numbers.h"
 #include "proto/wire.h"
 
 #define TIMEOUT_NS (3 * NS_PER_S) /* raftd responds to CERT_NEXT_PATH within 1 s */
@@ -42,8 +43,8 @@ static void serve(struct client *client, struct uptime_meter *meter, struct erro
         buf_clear(&response);
         if (next->id && grant_request(&grantor, next, &response, ret_error) != ST_OK && agent_note_result(last, ret_error))
             log_warning("signer.refused", "refused a request: %s", ret_error->text);
-        wire_uint(&sent, 1, next->id);
-        wire_bytes(&sent, 2, buf_slice(&response));
+        wire_uint(&sent, PB_RELAYED_ID, next->id);
+        wire_bytes(&sent, PB_RELAYED_BODY, buf_slice(&response));
         raftfs__relayed__free_unpacked(next, NULL);
     }
 }

@@ -11,6 +11,7 @@
 #include "net/tls/digest.h"
 #include "proto/certificates.h"
 #include "proto/certificates.pb-c.h"
+#include "proto/field_numbers.h"
 #include "proto/strings.h"
 #include "proto/wire.h"
 
@@ -70,7 +71,7 @@ static enum status encode_request(struct exchange *x, struct error *ret_error)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "a key in " CLIENT_DIR " or " MACHINE_SERVER_DIR " is missing or damaged; join with a new invitation");
     digest_sha256(buf_slice(&body), x->digest);
-    wire_bytes(&x->request, 2, buf_slice(&body));
+    wire_bytes(&x->request, PB_RELAYED_BODY, buf_slice(&body));
     return ST_OK;
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "ctl/certs/convergence.h"
 #include "proto/certificates.h"
@@ -94,7 +95,7 @@ enum status authority_check_machine(struct slice certificate, struct error *ret_
 
     if (!tls_get_key_id(certificate, id))
         return error_set(ret_error, ST_BAD_ARGUMENT, MACHINE_CA ": not a certificate in PEM; copy the file from another member");
-    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+    for (size_t i = 0; i < COUNT_OF(paths); i++) {
         RETURN_IF_ERROR(machine_read(paths[i], &content, ret_error));
         if (buf_len(&content) && !bundle_find_for_key(certificate, buf_slice(&content)).len &&
             !bundle_overlaps(certificate, buf_slice(&content)))

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/buf.h"
 #include "common/cleanup.h"
 #include "net/socket/socket.h"
@@ -161,7 +162,7 @@ enum status host_check_ports(const struct host *host, struct error *ret_error)
                           uses_wildcard ? "https://0.0.0.0:" HOST_PEER_PORT : host->peer_url};
     struct error why;
 
-    for (size_t i = 0; i < sizeof urls / sizeof *urls; i++)
+    for (size_t i = 0; i < COUNT_OF(urls); i++)
         if (try_listening(urls[i], &why) != ST_OK)
             return error_set(ret_error, ST_BAD_ARGUMENT, "member %s cannot run on this machine at %s: %s", host->name, host->address,
                              why.text);

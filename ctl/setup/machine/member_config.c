@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/env_file.h"
 #include "ctl/setup/machine/authority.h"
@@ -95,9 +96,9 @@ static enum status check_overrides(struct error *ret_error)
     CLEANUP(env_file_fini) struct env_file file = {0};
 
     RETURN_IF_ERROR(env_file_read(&file, OVERRIDES_FILE, ret_error));
-    for (size_t i = 0; i < sizeof reserved_variables / sizeof *reserved_variables; i++)
+    for (size_t i = 0; i < COUNT_OF(reserved_variables); i++)
         RETURN_IF_ERROR(check_unset(&file, reserved_variables[i], ret_error));
-    for (size_t i = 0; i < sizeof tls_settings / sizeof *tls_settings; i++)
+    for (size_t i = 0; i < COUNT_OF(tls_settings); i++)
         RETURN_IF_ERROR(check_unset(&file, tls_settings[i][0], ret_error));
     return ST_OK;
 }
@@ -186,7 +187,7 @@ enum status member_config_write(const struct member_config *config, struct error
         buf_printf(&text, "ETCD_INITIAL_CLUSTER_TOKEN=%s\n", config->token);
     buf_printf(&text, "ETCD_INITIAL_CLUSTER_STATE=%s\n", config->creates_cluster ? "new" : "existing");
     buf_append_text(&text, "ETCD_CORRUPT_CHECK_TIME=" CORRUPT_CHECK_TIME "\n");
-    for (size_t i = 0; i < sizeof tls_settings / sizeof *tls_settings; i++)
+    for (size_t i = 0; i < COUNT_OF(tls_settings); i++)
         buf_printf(&text, "%s=%s\n", tls_settings[i][0], tls_settings[i][1]);
     return machine_write(MACHINE_CLUSTER_ENV, buf_slice(&text), MACHINE_PUBLIC, ret_error);
 }

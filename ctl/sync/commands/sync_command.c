@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "common/decimal.h"
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -185,11 +186,12 @@ static enum status sync_target(const struct sync_conf *conf, const char *host, c
 
 static bool parse_id(const char *text, uint32_t *ret_id)
 {
-    char *end;
-    unsigned long long id = strtoull(text, &end, 10);
+    uint64_t id;
 
+    if (!decimal_parse(slice_of_text(text), UINT32_MAX - 1, &id))
+        return false;
     *ret_id = (uint32_t)id;
-    return *text >= '0' && *text <= '9' && !*end && id < UINT32_MAX;
+    return true;
 }
 
 /* Takes USER, USER:GROUP or :GROUP, as names or numbers. As in chown(1), "USER:" means the user's login group. */

@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <strings.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/options.h"
 #include "common/suggest.h"
@@ -26,7 +27,7 @@ static const struct setting {
     {"SYNC_OPTIONS", NULL, SETTING_WORDS},         {"SYNC_PATH", NULL, SETTING_ARGUMENT},
     {"SYNC_DIR", NULL, SETTING_ARGUMENT},
 };
-#define SETTING_COUNT (sizeof settings / sizeof *settings)
+#define SETTING_COUNT COUNT_OF(settings)
 
 static const struct setting *find_setting(struct slice name)
 {
@@ -147,7 +148,7 @@ static bool parse_bool(const char *text, bool *ret_value)
 {
     static const char *const words[] = {"no", "yes", "false", "true", "off", "on", "0", "1"};
 
-    for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+    for (size_t i = 0; i < COUNT_OF(words); i++)
         if (strcasecmp(text, words[i]) == 0) {
             *ret_value = i % 2;
             return true;

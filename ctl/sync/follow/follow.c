@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/log.h"
@@ -364,7 +365,7 @@ static enum status report_and_recheck(struct follower *f, struct error *ret_erro
     const struct slice keys[] = {buf_slice(&u->ticket.key), buf_slice(&u->marker.key), buf_slice(&u->keep.key)};
 
     RETURN_IF_ERROR(send_report(f, ret_error));
-    trigger_extend(&f->trigger, f->client, keys, sizeof keys / sizeof *keys);
+    trigger_extend(&f->trigger, f->client, keys, COUNT_OF(keys));
     return f->trigger.stream ? recheck(f, ret_error) : ST_OK;
 }
 

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
@@ -51,7 +52,7 @@ static bool is_inherited(const char *variable)
     static const char *const withheld[] = {"PATH=",          "PWD=",          "RAFTFS_DIR=",       "RAFTFS_REVISION=",       "RAFTFS_FILE=",
                                            "RAFTFS_OUTPUT=", "ETCDCTL_USER=", "ETCDCTL_PASSWORD=", "ETCDCTL_AUTH_JWT_TOKEN="};
 
-    for (size_t i = 0; i < sizeof withheld / sizeof *withheld; i++)
+    for (size_t i = 0; i < COUNT_OF(withheld); i++)
         if (slice_has_prefix(slice_of_text(variable), slice_of_text(withheld[i])))
             return false;
     return true;
@@ -145,7 +146,7 @@ static pid_t fork_with_default_signals(void)
         setpgid(pid, pid);
     if (pid > 0)
         running_pid = pid;
-    for (size_t i = 0; !pid && i < sizeof handled / sizeof *handled; i++)
+    for (size_t i = 0; !pid && i < COUNT_OF(handled); i++)
         signal(handled[i], SIG_DFL);
     sigemptyset(&signals);
     pthread_sigmask(SIG_SETMASK, pid ? &old_mask : &signals, NULL);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 
 static const char *name_manifest(const char *name, char ret_name[NAME_MAX])
@@ -169,7 +170,7 @@ void kept_tree_hide_all(struct mirror *m)
     struct error ignored;
 
     manifest_init(&list);
-    for (size_t i = 0; mirror_hides(m) && i < sizeof names / sizeof *names; i++) {
+    for (size_t i = 0; mirror_hides(m) && i < COUNT_OF(names); i++) {
         if (!kept_tree_load(m, names[i], &(struct scan){.skips_contents = true}, &list))
             walk_hide(m->state_fd, names[i], &m->yield);
         else if (kept_tree_hide(m, names[i], &list))

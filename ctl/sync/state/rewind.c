@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "ctl/sync/state/kept_tree.h"
 
@@ -37,7 +38,7 @@ enum status rewind_drop(struct mirror *m, struct error *ret_error)
 {
     static const char *const names[] = {MIRROR_REWIND, TREE, EARLIER, MIRROR_DISPLACED};
 
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+    for (size_t i = 0; i < COUNT_OF(names); i++)
         RETURN_IF_ERROR(mirror_discard(m, names[i], ret_error));
     return ST_OK;
 }

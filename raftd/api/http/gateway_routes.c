@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The paths of etcd 3.7's gateway, kv/rangestream, and cluster/report. */
+#include "common/array.h"
 #include "proto/auth.pb-c.h"
 #include "proto/election.pb-c.h"
 #include "proto/lock.pb-c.h"
@@ -120,4 +121,4 @@ const struct gateway_route gateway_routes[] = {
 };
 /* clang-format on */
 
-const size_t gateway_route_count = sizeof gateway_routes / sizeof *gateway_routes;
+const size_t gateway_route_count = COUNT_OF(gateway_routes);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
@@ -159,7 +160,7 @@ static enum status status_of_cancellation(struct slice response)
 
     if (wire_find(response, WATCH_COMPACT_REVISION).value)
         return ST_COMPACTED;
-    for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
+    for (size_t i = 0; i < COUNT_OF(known); i++) {
         struct slice text = slice_of_text(status_text(known[i]));
         if (reason.len >= text.len && slice_equal(slice_behind(reason, reason.len - text.len), text))
             return known[i];

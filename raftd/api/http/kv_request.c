@@ -2,6 +2,7 @@
 #include "raftd/api/http/kv_request.h"
 
 #include "common/cleanup.h"
+#include "common/decimal.h"
 #include "common/limits.h"
 #include "proto/fields.h"
 #include "proto/rpc.pb-c.h"
@@ -12,17 +13,12 @@
 /* Accepts 1 to INT64_MAX - 1, so that the next revision can be computed. */
 static bool parse_positive(struct slice text, int64_t *ret_number)
 {
-    int64_t number = 0;
+    uint64_t number;
 
-    for (size_t i = 0; i < text.len; i++) {
-        int digit = text.data[i] - '0';
-        if (digit < 0 || digit > 9 || number > (INT64_MAX - 1 - digit) / 10)
-            return false;
-        number = number * 10 + digit;
-    }
-    if (number)
-        *ret_number = number;
-    return number > 0;
+    if (!decimal_parse(text, INT64_MAX - 1, &number) || !number)
+        return false;
+    *ret_number = (int64_t)number;
+    return true;
 }
 
 /*

@@ -1,21 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/api/http/write_headers.h"
 
+#include "common/array.h"
+#include "common/decimal.h"
+
 #define NUMBER_DIGITS_MAX 18
 
 static bool parse_number(struct slice text, uint64_t *ret_number)
 {
-    uint64_t number = 0;
-
-    if (!text.len || text.len > NUMBER_DIGITS_MAX)
-        return false;
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9')
-            return false;
-        number = number * 10 + (uint64_t)(text.data[i] - '0');
-    }
-    *ret_number = number;
-    return true;
+    return text.len <= NUMBER_DIGITS_MAX && decimal_parse(text, UINT64_MAX, ret_number);
 }
 
 uint64_t write_headers_range_bytes(const struct http_request *request)
@@ -33,7 +26,7 @@ static bool is_unencoded(struct slice encoding)
 {
     static const char *const names[] = {"", "identity", "binary", "8bit", "7bit", "utf-8", "utf8", "us-ascii", "iso-8859-1"};
 
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+    for (size_t i = 0; i < COUNT_OF(names); i++)
         if (http_equals_nocase(encoding, names[i]))
             return true;
     return false;

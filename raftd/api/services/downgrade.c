@@ -4,6 +4,8 @@
  * version means that the cluster uses no feature that the previous release lacks. A downgrade is possible until the cluster version is
  * raised, and enabling a downgrade prevents that.
  */
+#include "common/array.h"
+#include "common/decimal.h"
 #include "proto/strings.h"
 #include "raftd/api/core/reply.h"
 #include "raftd/api/dispatch/deferred.h"
@@ -24,24 +26,22 @@ void api_cluster_version(const struct api *a, char ret_text[API_VERSION_BYTES])
 /* Parses X.Y or X.Y.Z and ignores Z, as etcd does. */
 static bool parse_version(const char *text, unsigned *ret_major, unsigned *ret_minor)
 {
-    unsigned numbers[3] = {0}, count = 0;
+    const size_t digits_max = 9;
+    struct slice rest = slice_of_text(text);
+    uint64_t numbers[3];
+    size_t count = 0;
 
-    for (const char *p = text; count < 3; p++) {
-        const char *begin = p;
-        unsigned number = 0;
-        for (; *p >= '0' && *p <= '9' && p - begin < 9; p++)
-            number = number * 10 + (unsigned)(*p - '0');
-        if (p == begin)
+    do {
+        struct slice digits = decimal_cut_digits(&rest);
+        if (digits.len > digits_max || !decimal_parse(digits, UINT32_MAX, &numbers[count]))
             return false;
-        numbers[count++] = number;
-        if (!*p)
-            break;
-        if (*p != '.' || count == 3)
-            return false;
-    }
-    *ret_major = numbers[0];
-    *ret_minor = numbers[1];
-    return count >= 2;
+        count++;
+    } while (count < COUNT_OF(numbers) && slice_strip_prefix(&rest, slice_of_text(".")));
+    if (rest.len || count < 2)
+        return false;
+    *ret_major = (unsigned)numbers[0];
+    *ret_minor = (unsigned)numbers[1];
+    return true;
 }
 
 static enum status validate_target(const struct api *a, const char *version)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* raftfs.Page (proto/page.proto) */
 #include "auth/auth.h"
+#include "common/array.h"
 #include "net/grpc/grpc_stats.h"
 #include "proto/fields.h"
 #include "proto/page.pb-c.h"
@@ -72,7 +73,7 @@ void api_page_load(struct api *a, struct grpc_call *call, struct slice message)
     if (!is_well_formed(a, call, &raftfs__load_request__descriptor, message))
         return;
     response.header = api_header(a);
-    for (size_t i = 0; i < sizeof total.counts / sizeof *total.counts; i++)
+    for (size_t i = 0; i < COUNT_OF(total.counts); i++)
         response.requests += total.counts[i];
     response.duration_us = (uint64_t)(total.sum_ns / 1000);
     api_reply_message(call, &response.base);

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "mvcc/counters.h"
 
@@ -23,7 +24,7 @@ static void append_pending(const struct node_activity *now, bool has_tasks, stru
     };
     const char *separator = "";
 
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
         if (rows[i].is_pending) {
             buf_printf(out, "%s\"%s\"", separator, rows[i].name);
             separator = ",";

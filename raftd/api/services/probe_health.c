@@ -2,6 +2,7 @@
 /* The health checks of /health, /livez and /readyz, and their counters. */
 #include "raftd/api/services/probe.h"
 
+#include "common/array.h"
 #include "common/cleanup.h"
 
 static const struct check {
@@ -13,7 +14,7 @@ static const struct check {
     {LINEARIZABLE_READ, "linearizable_read"},
     {NON_LEARNER, "non_learner"},
 };
-#define CHECK_COUNT (sizeof checks / sizeof *checks)
+#define CHECK_COUNT COUNT_OF(checks)
 
 /* ---- checks ---- */
 

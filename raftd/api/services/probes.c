@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
 
@@ -39,7 +40,7 @@ static const struct probe_path paths[] = {
 /* Looks up a path such as "/readyz". For "/readyz/non_learner", *ret_checks contains only that check. */
 static const struct probe_path *find_path(struct slice name, unsigned *ret_checks)
 {
-    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+    for (size_t i = 0; i < COUNT_OF(paths); i++) {
         struct slice path = slice_of_text(paths[i].path);
         if (!slice_has_prefix(name, path))
             continue;

@@ -13,6 +13,7 @@
 #include "common/rng.h"
 #include "proto/certificates.h"
 #include "proto/certificates.pb-c.h"
+#include "proto/field_numbers.h"
 #include "proto/fields.h"
 #include "proto/wire.h"
 #include "raftd/api/core/rate_limit.h"
@@ -93,11 +94,11 @@ static void relay_call_reply(struct relay_call *c, uint64_t id, struct slice bod
     struct grpc_call *call = c->call;
     struct buf *response = api_response_buffer(a);
 
-    wire_uint(response, 1, id);
-    wire_bytes(response, 2, body);
+    wire_uint(response, PB_RELAYED_ID, id);
+    wire_bytes(response, PB_RELAYED_BODY, body);
     if (id && update_removed_keys(a)) {
-        wire_bytes(response, 3, buf_slice(&a->relay->removed.ids));
-        wire_bool(response, 4, true);
+        wire_bytes(response, PB_RELAYED_REMOVED_KEYS, buf_slice(&a->relay->removed.ids));
+        wire_bool(response, PB_RELAYED_HAS_REMOVED_KEYS, true);
     }
     relay_call_free(a, &c->pending);
     api_reply(call, buf_slice(response));

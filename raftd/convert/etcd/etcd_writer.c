@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/convert/etcd/etcd_writer.h"
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "mvcc/record/record.h"
@@ -83,6 +84,6 @@ void etcd_write_end(struct bolt_writer *w, mvcc_rev compact_revision, const char
         bolt_writer_put(w, slice_of_text(ETCD_STORAGE_VERSION), slice_of_text(storage_version));
     write_leases(w, leases);
     etcd_auth_write(w, auth);
-    for (size_t i = 0; i < sizeof empty_buckets / sizeof *empty_buckets; i++)
+    for (size_t i = 0; i < COUNT_OF(empty_buckets); i++)
         bolt_writer_begin_bucket(w, empty_buckets[i]);
 }

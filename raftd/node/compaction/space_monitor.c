@@ -16,6 +16,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/planted.h"
+#include "common/u64.h"
 #include "mvcc/counters.h"
 #include "raftd/node/compaction/compaction.h"
 #include "raftd/node/compaction/space_pressure.h"
@@ -155,11 +156,6 @@ enum status space_step(struct node *n, const struct raft_message *m)
 
 /* ---- measuring ---- */
 
-static uint64_t minus(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
-
 /* Returns the size of the live data at which a member that exceeded its quota recovers. */
 static uint64_t quota_recovery_bytes(const struct node *n)
 {
@@ -179,13 +175,13 @@ static bool is_low(const struct node *n)
 
 static uint64_t left_bytes(const struct node *n)
 {
-    return minus(space_free_bytes(n), n->options.space_low_bytes);
+    return u64_minus(space_free_bytes(n), n->options.space_low_bytes);
 }
 
 /* Subtracts the memtables, which are large while writes outrun checkpoints and still need space in a segment. */
 static uint64_t left_for_writes(const struct node *n)
 {
-    return minus(left_bytes(n), store_stats(n).memtable_bytes);
+    return u64_minus(left_bytes(n), store_stats(n).memtable_bytes);
 }
 
 static uint64_t unapplied_bytes(const struct node *n)
@@ -209,7 +205,7 @@ static void measure_intake(struct node *n)
     uint64_t free_bytes = space_free_bytes(n), kept;
 
     kept = n->options.space_low_bytes / SPACE_CLEARING_PART + store_stats(n).memtable_bytes;
-    s->intake_bytes = minus(free_bytes, kept) / SPACE_WRITE_COPIES;
+    s->intake_bytes = u64_minus(free_bytes, kept) / SPACE_WRITE_COPIES;
     s->taken_bytes = unapplied_bytes(n);
 }
 
@@ -229,7 +225,7 @@ uint64_t node_available_bytes(const struct node *n)
     uint64_t used, quota, left = left_bytes(n), of_quota;
 
     node_get_sizes(n, &used, &quota);
-    of_quota = minus(quota, used);
+    of_quota = u64_minus(quota, used);
     if (n->disk->space.is_short || space_cluster_is_short(n))
         return 0;
     return MIN(left, of_quota);
@@ -257,7 +253,7 @@ static void add_pressure(struct node_space *s, unsigned pressure, bool compactio
 static void measure_disk_pressure(struct node *n, uint64_t used, uint64_t history_bytes)
 {
     struct node_space *s = &n->disk->space;
-    uint64_t left = left_for_writes(n), missing = minus(enough_bytes(n), disk_space(n).free_bytes);
+    uint64_t left = left_for_writes(n), missing = u64_minus(enough_bytes(n), disk_space(n).free_bytes);
     uint64_t least = (s->is_short ? missing : n->options.space_low_bytes) / 8 + 1;
     bool is_full = space_is_short_on_disk(n) || n->disk->checkpoint.starved;
     uint64_t total = left < UINT64_MAX - used ? left + used : UINT64_MAX;
@@ -275,7 +271,7 @@ static void measure_disk_pressure(struct node *n, uint64_t used, uint64_t histor
 /* When nothing is left, any compaction is worthwhile, because it also measures the live data (compaction.alive_bytes). */
 static void measure_quota_pressure(struct node *n, uint64_t used, uint64_t history_bytes)
 {
-    uint64_t left = n->disk->space.is_quota_used_up ? 0 : minus(n->options.quota_bytes, used);
+    uint64_t left = n->disk->space.is_quota_used_up ? 0 : u64_minus(n->options.quota_bytes, used);
     unsigned pressure = space_pressure_percent(left, n->options.quota_bytes);
 
     add_pressure(&n->disk->space, pressure, pressure == SPACE_PRESSURE_MAX || space_pressure_is_relieved(history_bytes, left, 0));
@@ -284,7 +280,7 @@ static void measure_quota_pressure(struct node *n, uint64_t used, uint64_t histo
 /* An index that is full of live keys is no reason to wait, and a revert needs its history (index_limit.h). */
 static void measure_index_pressure(struct node *n, uint64_t history_bytes)
 {
-    uint64_t limit = node_voter_plan(n).index_bytes, left = minus(limit, node_index_bytes(n));
+    uint64_t limit = node_voter_plan(n).index_bytes, left = u64_minus(limit, node_index_bytes(n));
 
     if (space_pressure_is_relieved(history_bytes, left, limit / INDEX_RELIEF_PARTS))
         add_pressure(&n->disk->space, space_pressure_percent(left, limit), true);
@@ -449,7 +445,7 @@ static uint64_t missing_bytes(struct node *n)
         enough = stats.frozen_bytes;
     if (is_over_quota(n))
         return n->compaction->alive_bytes - quota_recovery_bytes(n);
-    return minus(enough, space.free_bytes);
+    return u64_minus(enough, space.free_bytes);
 }
 
 /* `why` is NULL if there is enough space. */

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/node/propose/index_limit.h"
 
-#include <sys/param.h>
-
+#include "common/u64.h"
 #include "proto/staging.h"
 #include "raftd/node/internal.h"
 #include "raftd/state/auth/index_growth.h"
@@ -10,21 +9,6 @@
 
 #define NEW_KEYS_PARTS 16u /* one of these parts of the reserve is for the new keys of a user, and half of them for those of all */
 #define REPAIR_PARTS 4u    /* one of these is for its repairs between two compactions */
-
-static uint64_t lower(uint64_t a, uint64_t b)
-{
-    return MIN(a, b);
-}
-
-static uint64_t higher(uint64_t a, uint64_t b)
-{
-    return MAX(a, b);
-}
-
-static uint64_t minus(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
 
 /*
  * Returns what the client may still add. A client without a user has no other users to protect, and root has to repair for all. A rollback
@@ -34,24 +18,25 @@ static uint64_t minus(uint64_t a, uint64_t b)
  */
 static struct index_bytes allowance(const struct node *n, const struct principal *who)
 {
-    uint64_t limit = node_voter_plan(n).index_bytes, reserve = limit / 2, used = node_index_bytes(n), left = minus(limit, used);
-    uint64_t after_compaction = lower(minus(limit, node_live_index_bytes(n)), minus(limit + reserve - reserve / REPAIR_PARTS, used));
+    uint64_t limit = node_voter_plan(n).index_bytes, reserve = limit / 2, used = node_index_bytes(n), left = u64_minus(limit, used);
+    uint64_t after_compaction =
+        u64_min(u64_minus(limit, node_live_index_bytes(n)), u64_minus(limit + reserve - reserve / REPAIR_PARTS, used));
     uint64_t user = who ? index_user(who) : 0;
     bool is_rollback = who && who->rollback_rev;
     uint64_t extra = is_rollback ? reserve / REPAIR_PARTS : 0;
     struct principal author = {.user = extra ? author_user(who->rollback_author) : slice_of(NULL, 0),
                                .auth_revision = auth_revision(&n->state.auth)};
     const uint8_t *row = chunk_table_get(&n->reserve_users, slice_of(&user, sizeof user));
-    struct index_bytes taken = {0}, result = {left, minus(limit + reserve + extra, used)};
+    struct index_bytes taken = {0}, result = {left, u64_minus(limit + reserve + extra, used)};
 
     if (row)
         memcpy(&taken, row, sizeof taken);
     if (user)
-        result.new_keys = lower(left + minus(reserve / NEW_KEYS_PARTS, taken.new_keys), minus(limit + reserve / 2, used));
+        result.new_keys = u64_min(left + u64_minus(reserve / NEW_KEYS_PARTS, taken.new_keys), u64_minus(limit + reserve / 2, used));
     if (user && auth_authorize_admin(&n->state.auth, extra ? &author : who) != ST_OK)
-        result.repairs = lower(left + minus(reserve / REPAIR_PARTS + extra, taken.repairs), result.repairs);
-    result.new_keys = higher(result.new_keys, after_compaction);
-    result.repairs = higher(result.repairs, after_compaction);
+        result.repairs = u64_min(left + u64_minus(reserve / REPAIR_PARTS + extra, taken.repairs), result.repairs);
+    result.new_keys = u64_max(result.new_keys, after_compaction);
+    result.repairs = u64_max(result.repairs, after_compaction);
     return result;
 }
 
@@ -126,7 +111,7 @@ void index_limit_set_ceilings(struct node *n, const struct principal *who, const
     left = allowance(n, who);
     if (n->state.members.level < LEVEL_0_5) {
         if (p->kind == COMMAND_MOVE)
-            command_set_budget(r->entry, lower(left.new_keys, node_command_memory(n)), node_command_disk(n));
+            command_set_budget(r->entry, u64_min(left.new_keys, node_command_memory(n)), node_command_disk(n));
         return;
     }
     if (counts_new_keys_as_repairs(n, who, p))
@@ -150,7 +135,7 @@ void index_limit_on_applied(struct node *n, const struct apply_result *result)
 
     if (!result->growing_user && !users->count)
         return;
-    excess = minus(node_index_bytes(n), node_voter_plan(n).index_bytes);
+    excess = u64_minus(node_index_bytes(n), node_voter_plan(n).index_bytes);
     if (!excess)
         chunk_table_fini(users);
     users->tail_bytes = sizeof taken;
@@ -160,7 +145,7 @@ void index_limit_on_applied(struct node *n, const struct apply_result *result)
         return;
     row = chunk_table_put(users, slice_of(&result->growing_user, sizeof result->growing_user), &is_new);
     memcpy(&taken, row, sizeof taken);
-    taken.new_keys += lower(result->growth.new_keys, excess);
-    taken.repairs += lower(result->growth.repairs, excess);
+    taken.new_keys += u64_min(result->growth.new_keys, excess);
+    taken.repairs += u64_min(result->growth.repairs, excess);
     memcpy(row, &taken, sizeof taken);
 }

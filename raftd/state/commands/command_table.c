@@ -2,6 +2,7 @@
 /* What each kind of command does. */
 #include "raftd/state/commands/command_table.h"
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/planted.h"
 #include "proto/auth.pb-c.h"
@@ -320,7 +321,7 @@ static const struct command_row rows[] = {
 
 const struct command_row *command_row_of(enum command_kind kind)
 {
-    return (unsigned)kind < sizeof rows / sizeof *rows && rows[kind].name ? &rows[kind] : NULL;
+    return (unsigned)kind < COUNT_OF(rows) && rows[kind].name ? &rows[kind] : NULL;
 }
 
 /* COMMAND_LEVEL is always enabled: it carries the version that it needs. */

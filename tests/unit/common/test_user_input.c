@@ -1,9 +1,47 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sizes, durations and misspelled names as users type them. */
+/* Numbers, sizes, durations and misspelled names as users type them. */
+#include "common/array.h"
 #include "common/clock.h"
+#include "common/decimal.h"
 #include "common/suggest.h"
 #include "common/units.h"
 #include "tests/unit/check.h"
+
+static void decimals_are_digits_up_to_a_limit(void **state)
+{
+    static const struct {
+        const char *text;
+        uint64_t number;
+    } good[] = {
+        {"0", 0}, {"9", 9}, {"000000000000000000000010", 10}, {"9223372036854775807", INT64_MAX}, {"18446744073709551615", UINT64_MAX}};
+    static const char *const bad[] = {
+        "", "+1", "-0", " 1", "1\n", "1.0", "0x1", "/", ":", "\xb1", "18446744073709551616", "100000000000000000000"};
+    uint64_t number = 7;
+
+    (void)state;
+    for (size_t i = 0; i < COUNT_OF(bad); i++)
+        assert_false(decimal_parse(slice_of_text(bad[i]), UINT64_MAX, &number));
+    assert_false(decimal_parse(slice_of(NULL, 0), UINT64_MAX, &number));
+    assert_false(decimal_parse(slice_of("1\0", 2), UINT64_MAX, &number));
+    assert_false(decimal_parse(slice_of_text("101"), 100, &number));
+    assert_int_equal(number, 7);
+    for (size_t i = 0; i < COUNT_OF(good); i++) {
+        assert_true(decimal_parse(slice_of_text(good[i].text), good[i].number, &number));
+        assert_int_equal(number, good[i].number);
+    }
+}
+
+static void digits_end_at_another_byte_or_with_the_slice(void **state)
+{
+    struct slice range = slice_of_text("12-34"), start = slice_of("123", 2);
+
+    (void)state;
+    assert_true(slice_is(decimal_cut_digits(&range), "12"));
+    assert_int_equal(decimal_cut_digits(&range).len, 0);
+    assert_true(slice_is(range, "-34"));
+    assert_true(slice_is(decimal_cut_digits(&start), "12"));
+    assert_int_equal(start.len, 0);
+}
 
 static void sizes_have_decimal_and_binary_units(void **state)
 {
@@ -71,8 +109,8 @@ static void only_close_names_are_suggested(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(sizes_have_decimal_and_binary_units),
-        cmocka_unit_test(durations_have_days_and_weeks),
+        cmocka_unit_test(decimals_are_digits_up_to_a_limit),   cmocka_unit_test(digits_end_at_another_byte_or_with_the_slice),
+        cmocka_unit_test(sizes_have_decimal_and_binary_units), cmocka_unit_test(durations_have_days_and_weeks),
         cmocka_unit_test(only_close_names_are_suggested),
     };
 
