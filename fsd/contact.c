@@ -15,6 +15,7 @@
 #include "fsd/client/store.h"
 #include "fsd/offline/offline_cache.h"
 #include "fskeys/quorum_check.h"
+#include "proto/field_numbers.h"
 #include "proto/wire.h"
 
 #define RETRY_MS 100             /* if the store was not ready */
@@ -132,7 +133,7 @@ static enum status check_user_exists(struct fs *fs, const bool *ending, int64_t 
 
     if (!identity_has_name(fs))
         return ST_OK;
-    wire_text(&request, 1, identity_name(fs));
+    wire_text(&request, PB_AUTH_NAME, identity_name(fs));
     call(fs, PATH_USER_GET, buf_slice(&request), ending, until, &probe);
     buf_fini(&probe.response);
     if (probe.status == ST_USER_NOT_FOUND)

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/log.h"
 #include "fsd/mount_unit.h"
@@ -108,7 +109,7 @@ static void catch_crashes(int abort_fd)
     struct sigaction ours = {.sa_handler = on_fatal_signal, .sa_flags = (int)SA_RESETHAND}, before;
 
     fatal_abort_fd = abort_fd;
-    for (size_t i = 0; abort_fd >= 0 && i < sizeof fatal / sizeof *fatal; i++)
+    for (size_t i = 0; abort_fd >= 0 && i < COUNT_OF(fatal); i++)
         if (sigaction(fatal[i], NULL, &before) == 0 && before.sa_handler == SIG_DFL)
             sigaction(fatal[i], &ours, NULL);
 }

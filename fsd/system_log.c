@@ -7,6 +7,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/log.h"
 
 #define FACILITY_DAEMON (3 << 3) /* RFC 3164; the names in syslog.h collide with those of common/log.h */
@@ -27,7 +28,7 @@ static int find_severity(const char *line)
     static const char *const levels[] = {"raftfs error ", "raftfs warning ", "raftfs notice ", "raftfs info ", "raftfs debug "};
     const char *program = strstr(line, "raftfs ");
 
-    for (unsigned i = 0; program && i < sizeof levels / sizeof *levels; i++)
+    for (unsigned i = 0; program && i < COUNT_OF(levels); i++)
         if (strncmp(program, levels[i], strlen(levels[i])) == 0)
             return SEVERITY_ERROR + (int)i;
     return SEVERITY_ERROR;

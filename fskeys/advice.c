@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fskeys/advice.h"
 
+#include "common/array.h"
 #include "common/escape.h"
 
 #define KEY_SHOWN_BYTES 200u
@@ -56,7 +57,7 @@ void advice_set(struct advice *a, const char *cause, const char *remedy)
 
 bool advice_for_status(struct advice *a, enum status st)
 {
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+    for (size_t i = 0; i < COUNT_OF(rows); i++)
         if (rows[i].status == st) {
             advice_set(a, rows[i].cause, rows[i].remedy);
             return true;

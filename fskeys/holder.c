@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fskeys/holder.h"
 
+#include "common/decimal.h"
+
 #define FIELD_BYTES_MAX 64u /* so that the text fits into AUTHOR_NAME_BYTES_MAX */
 
 static void append_field(struct slice field, const char *separators, struct buf *out)
@@ -26,13 +28,11 @@ bool holder_decode(struct slice text, struct holder *ret_holder)
     struct slice account = slice_cut_at(&text, ':'), pid = slice_cut_at(&text, ':');
     const uint8_t *at = account.len ? memrchr(account.data, '@', account.len) : NULL;
     struct holder h = {.command = text};
+    uint64_t number;
 
-    if (!at || !pid.len)
+    if (!at || !decimal_parse(pid, INT32_MAX, &number))
         return false;
-    for (size_t i = 0; i < pid.len; i++)
-        if (pid.data[i] < '0' || pid.data[i] > '9' || __builtin_mul_overflow(h.pid, 10, &h.pid) ||
-            __builtin_add_overflow(h.pid, pid.data[i] - '0', &h.pid))
-            return false;
+    h.pid = (int32_t)number;
     h.user = slice_of(account.data, (size_t)(at - account.data));
     h.host = slice_behind(account, h.user.len + 1);
     *ret_holder = h;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/decimal.h"
 #include "common/mem.h"
 
 void ranges_fini(struct ranges *r)
@@ -113,19 +114,11 @@ void ranges_write(const struct ranges *r, struct buf *out)
 
 static bool read_number(struct slice *text, char end, uint64_t *ret_number)
 {
-    uint64_t n = 0;
-    size_t i = 0;
+    struct slice rest = *text;
 
-    for (; i < text->len && text->data[i] >= '0' && text->data[i] <= '9'; i++) {
-        if (n > (LAST_BYTE - (text->data[i] - '0')) / 10)
-            return false;
-        n = n * 10 + (text->data[i] - '0');
-    }
-    if (!i || (i < text->len && text->data[i] != (uint8_t)end))
+    if (!decimal_parse(slice_cut_at(&rest, end), LAST_BYTE, ret_number))
         return false;
-    i += i < text->len;
-    *text = slice_of(text->data + i, text->len - i);
-    *ret_number = n;
+    *text = rest;
     return true;
 }
 

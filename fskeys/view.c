@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fskeys/view.h"
 
+#include "common/array.h"
+
 const struct view views[] = {
     {.shows_tree = true, .local = true},
     {.name = "linearizable", .shows_tree = true},
@@ -9,8 +11,8 @@ const struct view views[] = {
     {.name = "watch", .streams_events = true},
     {.name = "status"},
 };
-#define VIEWS_END (views + sizeof views / sizeof *views)
-_Static_assert(sizeof views / sizeof *views == VIEW_NAMES + 1, "each but the tree has a name");
+#define VIEWS_END (views + COUNT_OF(views))
+_Static_assert(COUNT_OF(views) == VIEW_NAMES + 1, "each but the tree has a name");
 
 const struct view *view_by_bare_name(struct slice name)
 {

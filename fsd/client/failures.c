@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/log.h"
@@ -137,7 +138,7 @@ static void explain(const struct fs *fs, const struct failed_call *call, struct 
         advice_for_status(a, r->status);
     } else {
         advice_set(a, strerror(call->error), "look up the errno under ERRORS in raftfs(8)");
-        for (size_t i = 0; i < sizeof local_causes / sizeof *local_causes; i++)
+        for (size_t i = 0; i < COUNT_OF(local_causes); i++)
             if (local_causes[i].error == call->error)
                 advice_set(a, local_causes[i].cause, local_causes[i].remedy);
     }

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -187,7 +188,7 @@ void identity_on_watch_canceled(struct fs *fs, const char *reason)
 {
     static const char *const words[] = {"auth token", "auth store is old", "user name is empty"};
 
-    for (size_t n = 0; n < sizeof words / sizeof *words; n++)
+    for (size_t n = 0; n < COUNT_OF(words); n++)
         if (strstr(reason, words[n]))
             identity_renew(fs);
 }

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "fsd/client/op.h"
 #include "fsd/client/process.h"
@@ -67,7 +68,7 @@ void kernel_queue_note_result(const struct op *op, enum status st)
 
     if (status_errno(st) != ETIMEDOUT || !grpc_channel_is_transferring(op->fs->channel))
         return;
-    for (size_t n = 0; n < sizeof op->wait.locked / sizeof(struct name_lock *) && op->wait.locked[n]; n++)
+    for (size_t n = 0; n < COUNT_OF(op->wait.locked) && op->wait.locked[n]; n++)
         TAILQ_FOREACH (waiter, &op->wait.locked[n]->waiters, wait.turn) {
             if (waiter->idle_timeout_ns && waiter->deadline_ns < last_chance_ns)
                 waiter->deadline_ns = last_chance_ns;

@@ -15,6 +15,7 @@
 #include "fsd/client/watch.h"
 #include "fskeys/call.h"
 #include "proto/auth.pb-c.h"
+#include "proto/field_numbers.h"
 #include "proto/wire.h"
 
 #define PATH_AUTH_STATUS "/etcdserverpb.Auth/AuthStatus"
@@ -99,7 +100,7 @@ static void send_request(struct rights *r, const char *path, const char *name, g
     CLEANUP(buf_fini) struct buf request = {0};
 
     if (name)
-        wire_text(&request, 1, name);
+        wire_text(&request, PB_AUTH_NAME, name);
     r->call = store_call(r->fs, path, buf_slice(&request), done, r);
 }
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/inode/dir_identity.h"
 
-static const uint8_t made[] = {7 << 3, 1}; /* a raftfs.Note that has only is_made */
+#include "proto/field_numbers.h"
+
+static const uint8_t made[] = {PB_NOTE_IS_MADE << 3, 1}; /* a raftfs.Note that has only is_made */
 
 struct slice dir_stamp_value(bool is_made)
 {

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/inode/ino_check.h"
 
+#include "common/array.h"
+
 static const char *check_name(const struct ino *i)
 {
     if (i->linked && (i->retired || i->removed))
@@ -73,7 +75,7 @@ const char *ino_table_check(const struct ino_table *t, size_t limit)
     static const char *(*const checks[])(const struct ino *) = {check_name, check_content, check_pages, check_readers, check_writers};
 
     for (const struct ino *i = t->ids; i && limit; i = i->by_id.next, limit--) {
-        for (size_t n = 0; i->view->shows_tree && n < sizeof checks / sizeof *checks; n++) {
+        for (size_t n = 0; i->view->shows_tree && n < COUNT_OF(checks); n++) {
             const char *rule = checks[n](i);
             if (rule)
                 return rule;

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/codec.h"
@@ -40,7 +41,7 @@ static const struct {
              [KEEP_ALIVE] = {"keepalive", true, NULL},
              /* rsync(1) does not read an empty file, and would then count as a holder */
              [HOLD] = {"hold", true, "keep this file open, without reading it, to renew the lease\n"}};
-#define FILES (sizeof files / sizeof *files)
+#define FILES COUNT_OF(files)
 
 struct lease_file {
     struct fs *fs;

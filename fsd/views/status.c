@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
@@ -26,6 +27,7 @@
 #include "fsd/views/status_metrics.h"
 #include "fsd/views/status_warnings.h"
 #include "fskeys/call.h"
+#include "proto/field_numbers.h"
 #include "proto/wire.h"
 
 #define POLL_TIMEOUT_NS (2 * NS_PER_S) /* for age, metrics.prom and pending, which scripts poll */
@@ -220,7 +222,7 @@ static void print_pending(const struct status_query *t, struct buf *out)
         {"offline-cache", offline_cache_is_busy(t->fs)},
     };
 
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+    for (size_t i = 0; i < COUNT_OF(rows); i++)
         if (rows[i].is_pending)
             buf_printf(out, "%s\n", rows[i].name);
     check_inodes(t->fs);
@@ -270,7 +272,7 @@ static const struct status_file *file_named(struct slice name)
     const uint8_t *slash = memchr(name.data, '/', name.len);
 
     name.len = slash ? (size_t)(slash - name.data) : name.len;
-    for (size_t n = 0; n < sizeof files / sizeof *files; n++)
+    for (size_t n = 0; n < COUNT_OF(files); n++)
         if (slice_equal(name, slice_of_text(files[n].name)))
             return &files[n];
     return NULL;
@@ -380,7 +382,7 @@ static void send_next(struct op *op)
         request_range(&op->request, &a);
         op->call.expects_denial = t->file->reports_failures;
     } else if (t->request == USER) {
-        wire_text(&op->request, 1, identity_name(op->fs));
+        wire_text(&op->request, PB_AUTH_NAME, identity_name(op->fs));
     }
     op_call(op, paths[t->request], true, on_response);
 }
@@ -417,7 +419,7 @@ static void status_lookup(struct op *op, const char *name)
 
 static void status_list(struct op *op, struct virtual_dir *d)
 {
-    for (size_t n = 0; n < sizeof files / sizeof *files; n++)
+    for (size_t n = 0; n < COUNT_OF(files); n++)
         virtual_dir_add(d, S_IFREG, slice_of_text(files[n].name));
     virtual_dir_reply(op, d);
 }

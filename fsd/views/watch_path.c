@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/views/watch_path.h"
 
+#include "common/array.h"
 #include "common/codec.h"
+#include "common/decimal.h"
 
 static const struct {
     const char *name;
@@ -50,7 +52,7 @@ static enum watch_path_kind classify(struct slice name, bool *ret_is_escaped)
     *ret_is_escaped = slice_has_prefix(rest, mark);
     while (slice_has_prefix(rest, mark))
         rest = slice_of(rest.data + mark.len, rest.len - mark.len);
-    for (size_t i = 0; i < sizeof reserved_names / sizeof *reserved_names; i++)
+    for (size_t i = 0; i < COUNT_OF(reserved_names); i++)
         if (slice_equal(rest, slice_of_text(reserved_names[i].name)))
             return reserved_names[i].kind;
     return WATCH_PATH_NAME;
@@ -85,16 +87,12 @@ void watch_path_escape_name(struct slice name, struct buf *out)
 
 bool watch_path_parse_revision(struct slice name, int64_t *ret_rev)
 {
-    int64_t rev = 0;
+    uint64_t rev;
 
-    for (size_t i = 0; i < name.len; i++) {
-        unsigned digit = (unsigned)name.data[i] - '0';
-        if (digit > 9 || rev > (INT64_MAX - 9) / 10)
-            return false;
-        rev = rev * 10 + digit;
-    }
-    if (!name.len || (name.len > 1 && name.data[0] == '0')) /* no leading zeros, so that each revision has one name */
+    if (!decimal_parse(name, INT64_MAX - 8, &rev)) /* later revisions can be computed without overflow */
         return false;
-    *ret_rev = rev;
+    if (name.len > 1 && name.data[0] == '0') /* no leading zeros, so that each revision has one name */
+        return false;
+    *ret_rev = (int64_t)rev;
     return true;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/store/unproven.h"
 
+#include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "ctl/config/rollback.h"
@@ -128,7 +129,7 @@ enum status unproven_recheck(struct unproven *u, struct client *c, bool *ret_is_
     int64_t start_ns = clock_monotonic_ns();
     bool is_unchanged = true;
 
-    for (size_t i = 0; i < sizeof keys / sizeof(void *); i++) {
+    for (size_t i = 0; i < COUNT_OF(keys); i++) {
         CLEANUP(key_set_fini) struct key_set k = {0};
         key_set_init(&k);
         k.is_keys_only = true;
