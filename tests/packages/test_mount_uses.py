@@ -32,7 +32,7 @@ echo local >/var/www/html/index.html
 systemctl enable --now nginx"""
 LOCAL_JOBS = """mkdir -p /etc/cron.daily
 for job in report rotate; do printf '#!/bin/sh\necho local %s\n' $job | install /dev/stdin /etc/cron.daily/$job; done"""
-START_SERVICE = "echo 'exec sleep 1d' >/root/web\nsystemd-run -u web sh /root/web"
+START_SERVICE = "echo 'exec sleep 1d' >/srv/web\nsystemd-run -u web sh /srv/web"
 NGINX_PID = "systemctl show --property MainPID --value nginx"
 RENEW = "certbot renew --config-dir /mnt/raftfs/letsencrypt --force-renewal --no-random-sleep-on-renew"
 
@@ -183,7 +183,7 @@ def check_cron_job(a, b):
 
 def check_registered_service(b):
     listed = "cat /mnt/raftfs/services/* | grep -c b:80 | grep -x"
-    b.run("cat >web\nsystemctl restart web", stdin=f"{recipe('/hold')}\nexec sleep 1d")
+    b.run("cat >/srv/web\nsystemctl restart web", stdin=f"{recipe('/hold')}\nexec sleep 1d")
     b.wait_for(f"{listed} 2")
     b.run("systemctl stop web")
     b.wait_for(f"{listed} 1")
