@@ -106,6 +106,22 @@ static bool shows_other_type(const struct ino *i, const struct attributes *a, co
     return rev >= i->attributes_rev && attributes_are_of_link(a, f) != attr_is_link(i);
 }
 
+/* The reply to many calls, such as an open, has no attributes, so the kernel may keep the ones from before the response. */
+static void take_from_response(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, int64_t rev)
+{
+    int64_t known_rev = i->attributes.rev;
+
+    attr_take(fs, i, kv, rev);
+    if (i->lookups && i->attributes.rev != known_rev)
+        i->overtaken_rev = rev;
+}
+
+void attr_on_known_event(struct fs *fs, struct ino *i, int64_t rev)
+{
+    if (i->view->local && rev <= i->overtaken_rev)
+        tell_attr(&fs->teller, i);
+}
+
 /* A link that is renamed over a file, or the reverse, keeps the target's create revision, so the types have to be compared. */
 struct ino *attr_take_file(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *file, const Mvccpb__KeyValue *kv, int64_t rev)
 {
@@ -119,10 +135,12 @@ struct ino *attr_take_file(struct fs *fs, struct ino *i, const Mvccpb__KeyValue 
         i = ino_get(&fs->table, i->view, INO_FILE, ino_key(i));
     else if (i->lookups && i->linked && shows_other_type(i, &a, &f, rev))
         i = state_replace(fs, i);
+    if (i->lookups && file->mod_revision > i->mod_rev)
+        i->overtaken_rev = rev;
     i = state_take(fs, i, file, true, rev);
     if (file->mod_revision < i->mod_rev && rev >= i->mod_rev) /* the offline cache can be older than its response says */
         rev = file->mod_revision;
-    attr_take(fs, i, kv, rev);
+    take_from_response(fs, i, kv, rev);
     if (i->view == VIEW_LINEARIZABLE)
         await_in_plain_view(fs, i);
     return i;
@@ -191,7 +209,7 @@ void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue 
         return;
     dir->create_rev = first && is_marker_of(first, dir) ? first->create_revision : 0;
     dir->create_time_ns = first ? attr_creation_ns(fs, first) : 0;
-    attr_take(fs, dir, kv, rev);
+    take_from_response(fs, dir, kv, rev);
 }
 
 /* Skips stamps that are already applied, such as the watch event for this mount's own change. */
@@ -417,8 +435,10 @@ static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
     bool was_known = i->attributes_known;
     bool has_same_create_rev;
 
-    if (i->attributes_rev >= e->kv->mod_revision || i->content_due_rev > e->kv->mod_revision)
+    if (i->attributes_rev >= e->kv->mod_revision || i->content_due_rev > e->kv->mod_revision) {
+        attr_on_known_event(fs, i, e->kv->mod_revision);
         return;
+    }
     i->content_due_rev = e->kv->mod_revision;
     if (e->type == MVCCPB__EVENT__EVENT_TYPE__PUT)
         attributes_read(&a, e->kv, 0, &fs->arena);

@@ -55,6 +55,8 @@ int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv);
 uid_t attr_uid(const struct fs *fs, const struct attributes *stored);
 /* Sets only the mode, the owner and the group that i would show with these attributes. NULL stands for the defaults. */
 void attr_fill_owner(const struct fs *fs, const struct ino *i, const struct attributes *stored, struct stat *ret_attr);
+/* Call it for an event whose change the inode already has. The kernel may not have it. */
+void attr_on_known_event(struct fs *fs, struct ino *i, int64_t rev);
 /* Returns whether both have the same mode, owner and group. */
 bool attr_has_same_modes(const struct attributes *a, const struct attributes *b);
 /* Returns whether a retired inode, which keeps the modes of its own content, has an heir with other ones. */

@@ -659,7 +659,7 @@ static void on_put(struct fs *fs, struct ino *i, const Mvccpb__Event *e, bool re
     const Mvccpb__KeyValue *kv = e->kv;
 
     if (i->mod_rev >= kv->mod_revision) {
-        return; /* ours, or read already */
+        attr_on_known_event(fs, i, kv->mod_revision); /* ours, or read already */
     } else if (!i->create_rev && kv_is_empty_marker(kv)) {
         return; /* no file, so a pending %empty stays pending */
     } else if (is_recreated(i, kv)) {

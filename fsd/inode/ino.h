@@ -59,6 +59,7 @@ struct ino {
     int64_t attributes_rev; /* the store's, as of which they are known */
     int64_t attributes_due_rev; /* the content needs the attributes of this revision or a later one (fsd/cache/torn.h) */
     int64_t content_due_rev;    /* of the newest event of the attribute key, until a response is as new */
+    int64_t overtaken_rev;      /* of the last response that brought a change before its event, which must still invalidate */
     int64_t modes_changed_ns;   /* when the mode or an owner last changed without a call on this inode; 0: never */
     uint64_t modes_notice;      /* the last notice that was queued before that change */
     bool attributes_known;  /* the watch keeps them true */

@@ -300,3 +300,21 @@ def test_a_path_through_a_replaced_directory_works_before_its_event(proxy, mount
     with proxy.without_watch():
         exchange(other, "a", "b")
         assert read(mount.at("a/s/f")) == b"2\n"
+
+
+def test_a_chmod_is_seen_although_an_open_has_overtaken_its_event(proxy, mount_on, other):
+    """The stat during the open makes the kernel cache the old mode."""
+    write(other.at("f"), b"1")
+    mount = mount_on(proxy)
+    mount.wait_idle()
+    os.listdir(mount.path)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, proxy.without_watch():
+        os.chmod(other.at("f"), 0o600)
+        proxy.calls.clear()
+        with proxy.holding("KV/Txn"):
+            opening = pool.submit(os.open, mount.at("f"), os.O_RDONLY)
+            wait_until("the open asks the store", lambda: kv.TXN in proxy.calls)
+            os.stat(mount.at("f"))
+        os.close(opening.result())
+    mount.wait_idle()
+    assert size_and_mode(mount.at("f")) == (1, 0o600)
