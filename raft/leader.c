@@ -297,7 +297,7 @@ static bool stream_entries(struct raft *r, struct progress *p, raft_id to)
 static void fill_one(struct raft *r, struct progress *p, raft_id to)
 {
     if (p->state == RAFT_PROBE && !p->paused) {
-        send_append(r, p, to, true);
+        send_append(r, p, to, !p->ahead); /* entries would hide that a member is no longer ahead */
         return;
     }
     if (p->state != RAFT_REPLICATE)
@@ -334,7 +334,11 @@ static void on_rejected(struct raft *r, struct progress *p, const struct raft_me
         raft_progress_probe(p);
         p->next = m->index + 1;
     }
-    if (raft_progress_reject(p, m->index, agreement) && p->state == RAFT_REPLICATE)
+    if (!raft_progress_reject(p, m->index, agreement))
+        return;
+    if (m->hint_index < p->ahead)
+        p->ahead = 0; /* the member no longer has that entry */
+    if (p->state == RAFT_REPLICATE)
         raft_progress_probe(p);
 }
 

@@ -186,6 +186,23 @@ def test_a_member_ahead_of_its_leader_serves_nothing_and_keeps_its_data(raftd, t
         assert kv.get(newest, b"key") == b"only copy"
 
 
+@pytest.mark.parametrize("writes", [2, 300], ids=["longer log", "compacted log"])
+def test_a_member_that_was_ahead_rejoins_once_it_has_returned_to_the_same_moment(raftd, tmp_path, writes):
+    with SteppedCluster(raftd, 3, tmp_path, ["--snapshot-count=50", "--snapshot-catchup-entries=5"]) as cluster:
+        last, others = revert(cluster, 2)
+        restart(cluster, others)
+        assert_exits_as_ahead(cluster, last)
+        for _ in range(writes):
+            kv.put(others[0], b"key", b"current")
+        cluster.wait_idle()
+        put_back(last)
+        last.start(wait=False)
+        cluster.wait_ready([last])
+        with cluster.ticking():
+            assert kv.get(last, b"key") == b"current"
+            wait_until("status forgets it", lambda: "member_ahead" not in report_of(last)["problems"])
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("elections", [0, 1])
 def test_a_member_ahead_of_a_leader_of_the_last_release_serves_nothing(raftd, tmp_path, elections):
