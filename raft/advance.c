@@ -48,12 +48,16 @@ static void measure_ack_delay(struct raft *r, unsigned slot)
 {
     struct progress *p = &r->progress[slot];
     struct ack_delay *d = &p->ack_delay;
+    unsigned faded_ticks = d->recent_ticks * 3 / 4;
+    bool is_idle = r->log.applied == raft_log_last(&r->log);
 
     if (d->match != p->match) {
         unsigned ticks = MIN(d->current_ticks, RAFT_SYNC_ELECTIONS_MAX * r->options.election_ticks);
-        *d = (struct ack_delay){.match = p->match, .recent_ticks = MAX(ticks, d->recent_ticks * 3 / 4)};
+        *d = (struct ack_delay){.match = p->match, .recent_ticks = MAX(ticks, faded_ticks)};
     } else if (may_await_disk(r, slot)) {
         d->current_ticks++;
+    } else if (is_idle && !r->election_elapsed) {
+        d->recent_ticks = faded_ticks; /* once per election timeout, or a quiet cluster would remember one slow sync for days */
     }
 }
 

@@ -112,7 +112,7 @@ struct setbacks {
 struct ack_delay {
     raft_index match;       /* at the last tick */
     unsigned current_ticks; /* for which it has lacked entries, and acknowledged none */
-    unsigned recent_ticks;  /* the longest earlier delay, which fades with each acknowledgement */
+    unsigned recent_ticks;  /* the longest earlier delay, which fades with each acknowledgement and in idle time */
 };
 
 struct progress {

@@ -25,6 +25,7 @@ struct advance {
     unsigned blocked_ticks;    /* ...which is reported for so much longer */
     uint64_t leader_flags;     /* of the leader's last heartbeat */
     bool rejects_renewals;     /* the log has had no space for one, and is still full */
+    bool awaits_expiry;        /* one was in flight at the last tick, and linearizable reads wait for it */
     bool has_made_way;         /* it has stepped down, and no leader has followed yet */
 };
 

@@ -209,6 +209,7 @@ static bool log_renewals(struct lease_batch *q)
 
 void renewals_on_tick(struct node *n)
 {
+    n->advance->awaits_expiry = n->lessor->ending > 0;
     if (n->advance->rejects_renewals && (!n->disk->space.is_short || space_log_has_room(n, ROWS_MAX * ROW_BYTES)))
         n->advance->rejects_renewals = false;
 }

@@ -95,3 +95,36 @@ def test_a_lease_outlasts_hung_disks_that_block_logins(cluster):
             list(ticks(cluster, 2 * ttl))
         set_sync_time(cluster, 0)
         assert kv.get(leader, b"kept") == b"1"
+
+
+def test_a_lease_outlasts_hung_disks_if_an_expiry_blocks_reads(cluster):
+    leader, ttl = cluster.leader(), 4 * TTL
+    with cluster.pacer.held(), leader.channel() as writer:
+        put(leader, b"kept", b"1", grant(leader, ttl))
+        put(leader, b"abandoned", b"1", grant(leader))
+        cluster.wait_idle()
+        set_sync_time(cluster.followers(), HUNG_SECONDS)
+        writer.send(kv.PUT, kv.put_message(b"waiting", b"1"))
+        list(ticks(cluster, ttl + TTL))
+        set_sync_time(cluster, 0)
+        assert kv.get(leader, b"kept") == b"1"
+
+
+def test_a_hung_leader_makes_way_promptly_long_after_the_others_were_slow(cluster):
+    leader, followers = cluster.leader(), cluster.followers()
+    with cluster.pacer.held(), leader.channel() as writer:
+        before = terms(followers)
+        set_sync_time(followers, HUNG_SECONDS)
+        writer.send(kv.PUT, kv.put_message(b"slow", b"1"))
+        list(ticks(cluster, 2))
+        set_sync_time(cluster, 0)
+        cluster.wait_idle()
+        list(ticks(cluster, 10))
+        set_sync_time([leader], HUNG_SECONDS)
+        cluster.pacer.stalled = {leader}
+        writer.send(kv.PUT, kv.put_message(b"waiting", b"1"))
+        wait_until("the write waits", lambda: "log" in leader.counters()["pending"])
+        list(ticks(cluster, 3))
+        after = terms(followers)
+        set_sync_time(cluster, 0)
+        assert after != before
