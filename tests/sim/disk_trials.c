@@ -16,7 +16,7 @@
 #define FAULTS 2
 #define SYNCS_PER_WRITE 2 /* the one in progress, and its own */
 #define ROUND_SYNCS 12    /* an election that fails, with the wait for its votes */
-#define ROUNDS_MAX 3
+#define ROUNDS_MAX 6      /* elections collide by chance: one run in about 10,000 needs more than three */
 
 enum { KEPT_LEASE = 1, ABANDONED_LEASE };
 enum { PUT_KEY = 1, GRANT_TTL = 1, GRANT_ID }; /* proto/rpc.proto */
@@ -29,6 +29,7 @@ struct trial {
     int64_t renew_ns; /* the time of the next keep-alive; INT64_MAX while one is pending */
     unsigned renewals;
     bool has_faults; /* so requests may fail */
+    bool has_hung;   /* all disks have, which the leader remembers as the slowest sync */
 };
 
 int64_t disks_slow_down(struct cluster *c)
@@ -197,6 +198,7 @@ static void hang_all_disks(struct trial *t, struct sim_member *leader)
 
     for (unsigned i = 0; i < t->cluster->count; i++)
         t->cluster->members[i].process.disk_stalled_until_ns = t->world->now_ns + period_ns;
+    t->has_hung = true;
     put(t, leader);
     pass(t, period_ns);
 }
@@ -220,7 +222,9 @@ static void hang_leader(struct trial *t, struct sim_member *leader, int64_t limi
 
 static void hang_leader_among_slow_disks(struct trial *t, struct sim_member *leader)
 {
-    hang_leader(t, leader, ROUND_SYNCS * t->sync_ns + 3 * ELECTION_NS);
+    int64_t sync_ns = t->has_hung ? RAFT_SYNC_ELECTIONS_MAX * ELECTION_NS : t->sync_ns;
+
+    hang_leader(t, leader, ROUND_SYNCS * sync_ns + 3 * ELECTION_NS);
 }
 
 /* ---- runs ---- */
