@@ -95,11 +95,26 @@ void state_name_changed(struct fs *fs, struct slice key)
     expire_name(fs, key, true);
 }
 
+/* A lookup can find a new directory before its event. The listing of its parent then still lacks it. */
+static void check_listed(struct fs *fs, struct slice dir, int64_t rev)
+{
+    struct slice above = ns_parent(dir, buf_slice(&fs->root));
+    struct ino *parent = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, above);
+    const struct listing *l = parent ? parent->listing : NULL;
+    const struct child *c;
+
+    if (!l || !l->is_loaded || l->rev >= rev)
+        return;
+    c = listing_find(l, slice_of(dir.data + above.len, dir.len - above.len - 1));
+    if (!c || !c->dir)
+        tell_listing(&fs->teller, parent);
+}
+
 /*
  * The directories above a key that came or went, which it may have brought or taken with it. A directory that is known to be there
  * was not brought; one that has a marker does not go without it.
  */
-static void directories_changed(struct fs *fs, struct slice key, bool came)
+static void directories_changed(struct fs *fs, struct slice key, bool came, int64_t rev)
 {
     struct slice root = buf_slice(&fs->root), dir = ns_parent(key, root);
 
@@ -107,6 +122,12 @@ static void directories_changed(struct fs *fs, struct slice key, bool came)
         dir = ns_parent(dir, root); /* neither it nor its parent has an inode, and hashing each level would take quadratic time */
     while (dir.len > root.len) {
         struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, dir);
+        bool is_ahead = i && i->known && i->attributes_rev >= rev;
+        if (came && is_ahead) {
+            check_listed(fs, dir, rev);
+            dir = ns_parent(dir, root);
+            continue;
+        }
         if (i && i->known && (came || i->marked))
             return;
         if (i)
@@ -126,7 +147,7 @@ static void state_key_changed(struct fs *fs, struct slice key, int64_t rev)
 {
     note_names(fs, key, rev);
     state_name_changed(fs, key);
-    directories_changed(fs, key, true);
+    directories_changed(fs, key, true, rev);
 }
 
 /* ---- files ---- */
@@ -603,6 +624,7 @@ static void file_gone(struct fs *fs, const struct view *view, struct slice key, 
 
     if (!i || !i->create_rev || i->mod_rev > rev)
         return;
+    heard_note(&fs->store->heard, key, rev); /* an older listing must not bring the file back */
     ino_hold(i);
     take_off(fs, i);
     ino_release(&fs->table, i);
@@ -740,7 +762,7 @@ void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
     if (gone) {
         note_names(fs, key, kv->mod_revision);
         state_name_changed(fs, key);
-        directories_changed(fs, key, false);
+        directories_changed(fs, key, false, kv->mod_revision);
     } else if (came && !ours) {
         state_key_changed(fs, key, kv->mod_revision);
     } else {

@@ -13,6 +13,7 @@ import kv
 import programs
 import pytest
 import servers
+from call_counts import CountingProxy
 from conftest import ETCD, Keys, read, sh, wait_until, write
 from file_calls import exchange
 from history_readers import opened
@@ -318,3 +319,31 @@ def test_a_chmod_is_seen_although_an_open_has_overtaken_its_event(proxy, mount_o
         os.close(opening.result())
     mount.wait_idle()
     assert size_and_mode(mount.at("f")) == (1, 0o600)
+
+
+def test_a_listing_gets_a_directory_whose_lookup_has_overtaken_its_event(raftd, mount_on, tmp_path, clock):
+    """A rename without a response holds the events back."""
+    with servers.Node(raftd, tmp_path) as node, CountingProxy(node.client_port, clock) as proxy:
+        mount, other = mount_on(None, source=proxy.url, clock=clock), mount_on(node)
+        sh("mkdir d slow; printf 'a long upload' >slow/f", cwd=other.path)
+        mount.wait_idle()
+        assert os.listdir(mount.at("d")) == []
+        with concurrent.futures.ThreadPoolExecutor(1) as pool, clock.slowed(), proxy.holding(containing=b"a long upload") as wait_held:
+            pool.submit(os.rename, mount.at("slow/f"), mount.at("slow/g"))
+            wait_held()
+            os.mkdir(other.at("d/new"))
+            assert os.path.isdir(mount.at("d/new"))
+        mount.wait_idle()
+        assert os.listdir(mount.at("d")) == ["new"]
+
+
+def test_a_cached_listing_brings_no_deleted_file_back(proxy, mount_on, keys):
+    keys.put(b"f", b"1")
+    mount = mount_on(proxy)
+    mount.wait_idle()
+    os.listdir(mount.path)
+    with proxy.without_watch():
+        keys.delete(b"f")
+        assert not os.path.exists(mount.linearizable("f"))
+        with pytest.raises(FileNotFoundError):
+            os.chmod(mount.at("f"), 0o600)
