@@ -5,7 +5,7 @@
 
 /* Fields that several requests have in common. */
 enum {
-    PB_MEMBER_ID = 1,             /* of the member to remove, update or promote */
+    PB_MEMBER_ID = 1,             /* of the member to remove, update, promote or make the leader */
     PB_AUTH_NAME = 1,             /* of the user or role that an Auth request is about */
     PB_AUTH_PASSWORD_OR_ROLE = 2, /* the user's password, or the role that the user is granted */
 };
@@ -49,8 +49,8 @@ enum { PB_MEMBER_UPDATE_PEER_URLS = 2 };
 /* Note */
 enum { PB_NOTE_IS_MADE = 7 };
 
-/* Permission */
-enum { PB_PERMISSION_RIGHT = 1, PB_PERMISSION_KEY = 2, PB_PERMISSION_RANGE_END = 3 };
+/* authpb.Permission */
+enum { PB_PERMISSION_TYPE = 1, PB_PERMISSION_KEY = 2, PB_PERMISSION_RANGE_END = 3 };
 
 /* PutRequest */
 enum { PB_PUT_KEY = 1, PB_PUT_IGNORE_VALUE = 5 };

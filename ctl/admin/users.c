@@ -56,7 +56,7 @@ enum status role_grant_range(struct client *c, const char *role, struct slice ke
 
     wire_text(&request, PB_AUTH_NAME, role);
     permission = wire_open(&request, PB_ROLE_GRANT_PERMISSION_PERM);
-    wire_uint(&request, PB_PERMISSION_RIGHT, is_read_only ? AUTHPB__PERMISSION__TYPE__READ : AUTHPB__PERMISSION__TYPE__READWRITE);
+    wire_uint(&request, PB_PERMISSION_TYPE, is_read_only ? AUTHPB__PERMISSION__TYPE__READ : AUTHPB__PERMISSION__TYPE__READWRITE);
     wire_bytes(&request, PB_PERMISSION_KEY, key);
     wire_bytes(&request, PB_PERMISSION_RANGE_END, end);
     wire_close(&request, permission);
