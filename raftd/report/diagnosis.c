@@ -573,7 +573,6 @@ static bool is_on_machine(const Raftfs__MemberReport *m, const char *name, const
     return m->n_peer_urls && strstr(m->peer_urls[0], address);
 }
 
-/* A member has no name until its first start. */
 static bool has_member_for(const Raftfs__ClusterReport *r, const char *name, const char *address)
 {
     for (size_t i = 0; i < r->n_members; i++) {

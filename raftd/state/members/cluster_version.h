@@ -47,7 +47,9 @@
 /* Returns the store format that every program of this cluster version can read. */
 static inline enum mvcc_format level_store_format(unsigned level)
 {
-    return level >= LEVEL_0_3 ? MVCC_FORMAT_0_3 : level >= LEVEL_0_2 ? MVCC_FORMAT_0_2 : MVCC_FORMAT_0_1;
+    if (level >= LEVEL_0_3)
+        return MVCC_FORMAT_0_3;
+    return level >= LEVEL_0_2 ? MVCC_FORMAT_0_2 : MVCC_FORMAT_0_1;
 }
 
 /* Returns whether an operator holds the cluster version at its current value. */
