@@ -7,11 +7,25 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "common/decimal.h"
 #include "common/options.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/signature.h"
 
 #define DIGITS_MAX 18
+
+/* A limit is a number of files, or a percentage such as "10%". */
+static bool parse_limit(const char *limit, uint64_t *ret_max)
+{
+    struct slice rest = slice_of_text(limit);
+    struct slice digits = decimal_cut_digits(&rest);
+
+    if (digits.len > DIGITS_MAX)
+        return false;
+    if (slice_is(rest, "%"))
+        return decimal_parse(digits, 100, ret_max);
+    return !rest.len && decimal_parse(digits, UINT64_MAX, ret_max);
+}
 
 /* A background job would be stopped if it read the terminal. */
 static bool is_on_terminal(void)
@@ -25,8 +39,8 @@ enum status delete_guard_init(struct delete_guard *g, struct slice limits, bool 
 {
     *g = (struct delete_guard){.limits = limits, .may_ask = !is_dry_run && is_on_terminal()};
     for (const char *limit; (limit = options_next_value(&limits));) {
-        size_t digits = strspn(limit, "0123456789");
-        if (!digits || digits > DIGITS_MAX || (strcmp(limit + digits, "%") == 0 ? strtoll(limit, NULL, 10) > 100 : limit[digits] != 0))
+        uint64_t max;
+        if (!parse_limit(limit, &max))
             return error_set(ret_error, ST_NOT_UNDERSTOOD,
                              "--max-delete \"%s\": give a number of files, such as 10, or a whole percentage from 0%% to 100%%", limit);
     }
@@ -37,7 +51,8 @@ enum status delete_guard_init(struct delete_guard *g, struct slice limits, bool 
 static const char *find_exceeded(struct slice limits, size_t deleted, size_t before)
 {
     for (const char *limit; (limit = options_next_value(&limits));) {
-        size_t max = (size_t)strtoll(limit, NULL, 10);
+        uint64_t max = 0;
+        (void)parse_limit(limit, &max); /* delete_guard_init() has validated it */
         if (strchr(limit, '%') ? 100 * deleted > max * before : deleted > max)
             return limit;
     }

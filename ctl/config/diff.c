@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/cleanup.h"
+#include "common/decimal.h"
 #include "ctl/config/commands.h"
 #include "ctl/config/source.h"
 #include "ctl/config/text_diff.h"
@@ -70,11 +71,15 @@ static bool is_number(const char *word)
 /* `word` is NULL for the current revision. */
 static enum status parse_side(const char *word, struct side *s, struct error *ret_error)
 {
+    uint64_t rev;
+
     if (!word || !is_number(word)) {
         s->dir = word;
         return ST_OK;
     }
-    s->rev = strlen(word) <= REVISION_DIGITS_MAX ? strtoll(word, NULL, 10) : 0;
+    s->rev = 0;
+    if (strlen(word) <= REVISION_DIGITS_MAX && decimal_parse(slice_of_text(word), INT64_MAX, &rev))
+        s->rev = (int64_t)rev;
     if (!s->rev)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "%s is not a revision; for a directory of that name, write ./%s", word, word);
     return ST_OK;
