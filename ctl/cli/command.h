@@ -8,6 +8,7 @@
 
 #include <stdio.h>
 
+#include "common/array.h"
 #include "ctl/client/client.h"
 
 enum command_kind {
@@ -45,7 +46,7 @@ struct command {
 
 /* The array `words` of the struct receives the arguments. */
 #define COMMAND_CONF(type) .conf_size = sizeof(type), .words_offset = offsetof(type, words)
-#define COMMAND_ROWS(list) .rows = (list), .row_count = sizeof(list) / sizeof *(list)
+#define COMMAND_ROWS(list) .rows = (list), .row_count = COUNT_OF(list)
 
 /* Parses argv, and prints the help or runs the command. A wrong command line is ST_NOT_UNDERSTOOD. */
 enum status command_run(const struct command *c, int argc, char **argv, int *ret_exit_status, struct error *ret_error) MUST_CHECK;

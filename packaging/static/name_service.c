@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/invariant.h"
 #include "common/subprocess.h"
 
@@ -29,7 +30,7 @@ __attribute__((constructor)) static void use_built_in_modules(void)
 {
     static const char *const databases[] = {"passwd", "group", "initgroups", "services", "protocols"};
 
-    for (size_t i = 0; i < sizeof databases / sizeof *databases; i++)
+    for (size_t i = 0; i < COUNT_OF(databases); i++)
         INVARIANT(__nss_configure_lookup(databases[i], "files") == 0);
     INVARIANT(__nss_configure_lookup("hosts", "files dns") == 0);
 }

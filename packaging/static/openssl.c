@@ -5,6 +5,7 @@
 #include <openssl/x509.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/invariant.h"
 
 __typeof__(X509_get_default_cert_file) __real_X509_get_default_cert_file, __wrap_X509_get_default_cert_file;
@@ -34,7 +35,7 @@ const char *__wrap_X509_get_default_cert_file(void)
         "/etc/ssl/cert.pem",                                 /* LibreSSL */
     };
 
-    for (size_t i = 0; i < sizeof bundles / sizeof *bundles; i++)
+    for (size_t i = 0; i < COUNT_OF(bundles); i++)
         if (access(bundles[i], R_OK) == 0)
             return bundles[i];
     return __real_X509_get_default_cert_file();
