@@ -637,7 +637,7 @@ double state_attr_timeout(struct fs *fs, struct ino *i)
 
     if (i->kind == INO_DIR)
         return i->attributes_known && !attr_awaited_ns(fs, i) ? fs_entry_timeout(fs, i) : 0;
-    if (torn_is(fs, i))
+    if (torn_is(fs, i) || i->is_postponed)
         return 0;
     if (!i->known || !i->attributes_known || !state_is_invalidated(fs, i))
         return 0;

@@ -241,6 +241,40 @@ static void let_grow(struct fs *fs, struct ino *i, struct blob *value, int64_t r
     i->grown = tell_pages(&fs->teller, i);
 }
 
+/*
+ * The size that the kernel may still have for a shrinking inode would cut appended data anywhere. A single known reader is safe, because
+ * only its own calls fill the pages. Idle readers must not hold the data back for long.
+ */
+static bool postpones_growth(const struct fs *fs, const struct ino *i)
+{
+    const struct fh *fh;
+
+    if (!i->is_shrinking || (i->cached_readers == 1 && ino_cached_reader(i)->pid))
+        return false;
+    TAILQ_FOREACH (fh, &i->readers, link)
+        if (fh->cached && loop_now_ns(fs->loop) - fh->opened_ns < FRESH_NS)
+            return true;
+    return false;
+}
+
+bool state_follow_heir(struct fs *fs, struct ino *i)
+{
+    const struct ino *heir = i->heir;
+
+    if (!i->is_postponed || !heir || !i->follows)
+        return false;
+    if (postpones_growth(fs, i) || !heir->value || torn_is(fs, heir))
+        return false;
+    i->is_postponed = false;
+    i->follows = judge_change(i, heir->value) != CHANGE_NEW_INODE;
+    if (!i->follows)
+        return false;
+    let_grow(fs, i, heir->value, heir->mod_rev);
+    ino_copy_revision(&fs->table, i, heir);
+    attr_inherit(i, heir);
+    return true;
+}
+
 /* The file has a new value. Its readers, through this inode or one that was retired, keep what they have or see it grow. */
 static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, struct blob *value)
 {
@@ -249,17 +283,23 @@ static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *
     TAILQ_FOREACH (old, &i->retirees, retiree) {
         if (old->mod_rev >= kv->mod_revision)
             continue;
+        state_follow_heir(fs, old);
         old->follows = old->follows && judge_change(old, value) != CHANGE_NEW_INODE;
-        if (!old->follows)
+        old->is_postponed |= postpones_growth(fs, old);
+        if (!old->follows || old->is_postponed)
             continue;
         let_grow(fs, old, value, kv->mod_revision);
         fill(fs, old, kv, value->len);
         ino_set_value(&fs->table, old, value);
     }
-    if (judge_change(i, value) == CHANGE_NEW_INODE)
+    if (judge_change(i, value) == CHANGE_NEW_INODE) {
         retire(fs, i, false);
-    else
+    } else if (postpones_growth(fs, i)) {
+        i->is_postponed = true;
+        retire(fs, i, true);
+    } else {
         let_grow(fs, i, value, kv->mod_revision);
+    }
 }
 
 static void renew(struct fh *fh, const struct ino *now)
@@ -328,6 +368,8 @@ static void unname(struct fs *fs, struct ino *i)
 {
     struct ino *old;
 
+    TAILQ_FOREACH (old, &i->retirees, retiree)
+        state_follow_heir(fs, old);
     torn_note_removal(fs, i);
     if (i->linked)
         i->unnamed_ns = loop_now_ns(fs->loop);

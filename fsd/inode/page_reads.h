@@ -54,10 +54,9 @@ struct page_reads {
 
 struct page_read_case {
     uint64_t offset, bytes;
-    int32_t pid;     /* of the calling thread */
-    bool is_stream;  /* the handle has no content at offsets */
-    bool may_be_cut; /* the kernel may have the size of an overwritten revision, and a third request may still be that of a splice */
-    bool is_exact;   /* the kernel's size is the handle's or will be after a short read, and no other content is about to share the inode */
+    int32_t pid;    /* of the calling thread */
+    bool is_stream; /* the handle has no content at offsets */
+    bool is_exact;  /* the kernel's size is the handle's or will be after a short read, and no other content is about to share the inode */
 };
 
 /* Returns whether to serve the read, and updates the handle's state. */

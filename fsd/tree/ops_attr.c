@@ -343,9 +343,21 @@ static void read_past_attributes(struct op *op)
     op_call(op, PATH_TXN, true, on_past_attributes);
 }
 
+/* The invalidation for a postponed append makes the kernel ignore this reply, so a read needs an extension. Returns whether op has ended. */
+static bool extend_for_read(struct op *op)
+{
+    struct stat a;
+
+    if (!op->fh || !op->fh->cached)
+        return false;
+    state_fill_newest_attr(op->fs, op->ino, &a);
+    return sized_reply_append(op, &a);
+}
+
 static void on_found(struct op *op, struct ino *i)
 {
-    (void)i;
+    if (state_follow_heir(op->fs, i) && extend_for_read(op))
+        return;
     if (torn_rejects_stat(op))
         op_fail(op, ESTALE);
     else if (torn_needs_past_attributes(op))

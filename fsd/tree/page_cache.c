@@ -301,14 +301,6 @@ static bool is_exact(const struct fs *fs, const struct fh *fh)
     return fh->cached || is_calm(fs, fh);
 }
 
-/* The open of another reader drops the page that a splice waits for, and the splice then starts its requests again. */
-static bool may_be_cut(const struct fh *fh)
-{
-    const struct ino *i = fh->ino;
-
-    return i->is_shrinking && i->kernel_size.least < size_of(fh) && i->cached_readers > 1;
-}
-
 /* A READ shows that the kernel has stored the reply to the handle's fstat(2). */
 static void confirm_pinned_size(const struct fh *fh)
 {
@@ -369,7 +361,6 @@ bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t siz
         return false;
     }
     c.is_exact = !fs->splices_pages || is_exact(fs, fh);
-    c.may_be_cut = may_be_cut(fh);
     if (!page_reads_admit(&fh->pages, &c)) {
         fuse_reply_err(req, EINVAL);
         return true;

@@ -3,6 +3,8 @@
 
 import concurrent.futures
 import contextlib
+import ctypes
+import mmap
 import os
 import subprocess
 import sys
@@ -86,6 +88,39 @@ def test_an_append_that_overtakes_an_fstat_can_be_mapped(mount_on, proxy, keys):
             keys.put(b"log", 500 * LINE)
             mount.wait_idle(ignore=["requests", "delayed-invalidations"])
         assert (program.stdout.read(), program.wait()) == (b"b'\\n'\n", 0)
+
+
+def map_without_fstat(fd, size):
+    """The kernel copies the mapping, so a page that would raise SIGBUS gives no data."""
+    libc = ctypes.CDLL(None)
+    libc.mmap.restype = ctypes.c_void_p
+    address = ctypes.c_void_p(libc.mmap(None, ctypes.c_size_t(size), mmap.PROT_READ, mmap.MAP_PRIVATE, fd, ctypes.c_long(0)))
+    with open(os.memfd_create("copy"), "rb") as copy:
+        libc.write(copy.fileno(), address, ctypes.c_size_t(size))
+        libc.munmap(address, ctypes.c_size_t(size))
+        return os.pread(copy.fileno(), size, 0)
+
+
+@pytest.mark.parametrize("later", ["true", "rm log", "mv log log.1", "echo other >log"])
+def test_an_append_reaches_the_new_readers_of_a_shortened_file(store, mount_on, keys, there, clock, later):
+    """The kernel still has the first size, which would cut a splice within the appended data."""
+    keys.put(b"log", LOG[:100])
+    mount = mount_on(store.leader(), clock=clock)
+    mount.wait_idle()
+    os.stat(mount.at("log"))
+    keys.put(b"log", LINE)
+    mount.wait_idle()
+    with contextlib.ExitStack() as stack:
+        with clock.slowed():
+            for _ in range(2):
+                stack.callback(os.close, fd := os.open(mount.at("log"), os.O_RDONLY))
+            keys.put(b"log", LINE + LOG)
+            wait_until("the event has arrived", lambda: "watch" not in mount.pending())
+            assert map_without_fstat(fd, len(LINE)) == LINE
+        there.wait_idle()
+        sh(later, cwd=there.path)
+        mount.wait_idle()
+        assert os.pread(fd, 2 * len(LOG), 0) == LINE + LOG
 
 
 def in_container(raftfs, tmp_path):
