@@ -241,20 +241,25 @@ static void let_grow(struct fs *fs, struct ino *i, struct blob *value, int64_t r
     i->grown = tell_pages(&fs->teller, i);
 }
 
-/*
- * The size that the kernel may still have for a shrinking inode would cut appended data anywhere. A single known reader is safe, because
- * only its own calls fill the pages. Idle readers must not hold the data back for long.
- */
-static bool postpones_growth(const struct fs *fs, const struct ino *i)
+static bool has_new_cached_reader(const struct fs *fs, const struct ino *i)
 {
     const struct fh *fh;
 
-    if (!i->is_shrinking || (i->cached_readers == 1 && ino_cached_reader(i)->pid))
-        return false;
     TAILQ_FOREACH (fh, &i->readers, link)
         if (fh->cached && loop_now_ns(fs->loop) - fh->opened_ns < FRESH_NS)
             return true;
     return false;
+}
+
+/*
+ * The size that the kernel may still have for a shrinking inode would cut appended data anywhere. A single known reader is safe, because
+ * only its own calls fill the pages.
+ */
+static bool postpones_growth(const struct fs *fs, const struct ino *i)
+{
+    if (!i->is_shrinking || (i->cached_readers == 1 && ino_cached_reader(i)->pid))
+        return false;
+    return has_new_cached_reader(fs, i);
 }
 
 bool state_follow_heir(struct fs *fs, struct ino *i)
@@ -263,7 +268,9 @@ bool state_follow_heir(struct fs *fs, struct ino *i)
 
     if (!i->is_postponed || !heir || !i->follows)
         return false;
-    if (postpones_growth(fs, i) || !heir->value || torn_is(fs, heir))
+    if (has_new_cached_reader(fs, i)) /* it may have just got the last page, whose padding a larger size would turn into data */
+        return false;
+    if (!heir->value || torn_is(fs, heir))
         return false;
     i->is_postponed = false;
     i->follows = judge_change(i, heir->value) != CHANGE_NEW_INODE;

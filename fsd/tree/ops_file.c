@@ -261,6 +261,7 @@ static void reply_open(struct op *op)
     i = op->ino;
     if (!o->wants_handle && !(o->fi.flags & OPENED_BY_EXEC) && !caller_confirm_open(op, o->fi.flags))
         return;
+    state_follow_heir(fs, i);
     fh = fh_open(op);
     fh->creates = o->wants_handle;
     if (o->wants_handle)
@@ -290,16 +291,6 @@ static void release_seat(struct op *op)
     ino_release(&op->fs->table, ((struct opening *)op->own)->seat);
 }
 
-/* Returns whether a caller may know of a change that has yet to invalidate the name of this inode of the plain tree. */
-static bool may_know_newer(struct fs *fs, const struct ino *i)
-{
-    if (i->kernel_size.most == UINT64_MAX) /* a local writer has come through it */
-        return true;
-    if (fs->teller.blocked_ns || !notifier_is_done(fs->teller.notifier, fs->cache->won_last))
-        return true;
-    return ino_find(&fs->table, VIEW_LINEARIZABLE, INO_FILE, ino_key(i));
-}
-
 /*
  * A reader without a process ID that is served by name shares the kernel's size and pages with other revisions. So it counts as a retry
  * wherever the inode's content is new enough: the inode is younger than the one that was just rejected, or others still read its pages.
@@ -318,7 +309,7 @@ static enum open_attempt classify_attempt(const struct op *op, bool writes)
         return ATTEMPT_FIRST; /* it was waiting for the store when another caller was rejected */
     if (!i->view->local) /* every path walk there has read the store */
         return i->id > rejected ? ATTEMPT_OTHER_INODE : ATTEMPT_UNKNOWN;
-    if (may_know_newer(op->fs, i))
+    if (outdated_inode_is_too_old(op->fs, i) || ino_find(&op->fs->table, VIEW_LINEARIZABLE, INO_FILE, ino_key(i)))
         return ATTEMPT_UNKNOWN;
     return i->id > rejected || i->cached_readers ? ATTEMPT_OTHER_INODE : ATTEMPT_UNKNOWN;
 }

@@ -3,6 +3,7 @@
 
 #include "common/clock.h"
 #include "fsd/cache/attr_state.h"
+#include "fsd/cache/state.h"
 
 #define READER_NS (200 * NS_PER_MS) /* a reader that has stayed longer is not waited for */
 
@@ -34,6 +35,13 @@ static void take_revision(struct fs *fs, struct ino *outdated, const struct ino 
     tell_attr_now(&fs->teller, outdated);
 }
 
+bool outdated_inode_is_too_old(const struct fs *fs, const struct ino *outdated)
+{
+    if (outdated->kernel_size.most == UINT64_MAX) /* a local writer has come through it */
+        return true;
+    return fs->teller.blocked_ns || !notifier_is_done(fs->teller.notifier, fs->cache->won_last);
+}
+
 enum inode_renewal outdated_inode_renew(struct op *op, struct ino *outdated, int64_t min_rev)
 {
     int64_t now_ns = loop_now_ns(op->fs->loop);
@@ -52,5 +60,7 @@ enum inode_renewal outdated_inode_renew(struct op *op, struct ino *outdated, int
     }
     if (now_ns - op->begun_ns < OPEN_RETRY_NS && may_become_unused(outdated, now_ns))
         return RENEWAL_WAITS;
+    if (outdated->cached_readers && outdated->value && !outdated_inode_is_too_old(op->fs, outdated))
+        return RENEWAL_DONE;
     return RENEWAL_IMPOSSIBLE;
 }

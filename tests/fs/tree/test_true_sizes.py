@@ -17,6 +17,7 @@ from conftest import PATIENT, meanwhile, read, rounds, sh, wait_until, write
 from stalls import blocked_invalidation
 
 LOG, LINE = b"an old line..\n" * 1000, b"new line\n"
+NEW_READER_SECONDS = 1  # FRESH_NS in fsd/inode/fh.h
 BUSY = ["requests", "invalidations", "delayed-invalidations"]
 
 MAP_AFTER_PAUSE = """
@@ -101,7 +102,7 @@ def map_without_fstat(fd, size):
         return os.pread(copy.fileno(), size, 0)
 
 
-@pytest.mark.parametrize("later", ["true", "rm log", "mv log log.1", "echo other >log"])
+@pytest.mark.parametrize("later", ["true", "rm log", "mv log log.1", "echo other >log", "cmp log {link}"])
 def test_an_append_reaches_the_new_readers_of_a_shortened_file(store, mount_on, keys, there, clock, later):
     """The kernel still has the first size, which would cut a splice within the appended data."""
     keys.put(b"log", LOG[:100])
@@ -117,8 +118,9 @@ def test_an_append_reaches_the_new_readers_of_a_shortened_file(store, mount_on, 
             keys.put(b"log", LINE + LOG)
             wait_until("the event has arrived", lambda: "watch" not in mount.pending())
             assert map_without_fstat(fd, len(LINE)) == LINE
+        clock.advance(NEW_READER_SECONDS)
         there.wait_idle()
-        sh(later, cwd=there.path)
+        sh(later.format(link=f"/proc/{os.getpid()}/fd/{fd}"), cwd=there.path)
         mount.wait_idle()
         assert os.pread(fd, 2 * len(LOG), 0) == LINE + LOG
 
@@ -174,3 +176,17 @@ def test_a_late_open_without_a_process_id_gets_one_revision(raftfs, store, prefi
             wait_until("the events have arrived", lambda: "watch" not in mount.pending())
             with open(f"/proc/self/fd/{name}", "rb") as file:
                 assert (file.read(), os.fstat(file.fileno()).st_mode & 0o777) in ((b"old", 0o644), (b"secret", 0o600))
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_a_late_open_beside_a_reader_that_stays_gets_the_size_of_its_content(raftfs, store, prefix, keys, tmp_path, clock):
+    keys.put(b"f", b"old")
+    with mounts.Mount(in_container(raftfs, tmp_path), store.leader().client_url, [f"prefix={prefix}", PATIENT], clock=clock) as mount:
+        mount.wait_idle()
+        with open(mount.at("f"), "rb") as staying, open(mount.linearizable("f"), "rb"):
+            clock.advance(NEW_READER_SECONDS)
+            with clock.slowed():
+                keys.put(b"f", b"new and longer")
+                wait_until("the event has arrived", lambda: "watch" not in mount.pending())
+                with open(f"/proc/self/fd/{staying.fileno()}", "rb") as file:
+                    assert os.fstat(file.fileno()).st_size == len(file.read())
