@@ -66,12 +66,13 @@ test_paths = $(1) $(1).c $(foreach source,$($(subst /,_,$(1))_SOURCES),$(if $(fi
 tests_below = $(strip $(foreach test,$(TESTS),$(if $(filter $(1) $(1)/%,$(call test_paths,$(test))),$(test))))
 tests_at = $(sort $(foreach path,$(1),$(or $(call tests_below,$(path)),$(error make check has no test at $(path)))))
 
-# What the gate runs under ASan and UBSan, beside the fuzzers: the code that reads requests, peer frames, options, names and files.
+# What the gate runs under ASan and UBSan, beside the fuzzers: the code that reads requests, peer frames, options, names and files,
+# and the main paths of the mount.
 input_tests = tests/compat/test_malformed.py tests/compat/test_compressed.py tests/compat/test_misuse.py tests/compat/test_streams.py \
 	tests/compat/test_probes.py tests/cluster/test_handshake.py tests/cluster/tls/test_tls_refusals.py tests/cluster/auth/test_tokens.py \
 	tests/cluster/server/test_options.py tests/cluster/ctl/test_check.py tests/cluster/ctl/test_restore.py tests/cluster/tls/test_tls_renewal.py \
 	tests/migrate/test_import.py test_bolt \
-	tests/fs/test_names.py tests/fs/tree/test_errors.py tests/fs/test_write.py \
+	tests/fs/test_names.py tests/fs/tree/test_errors.py $(filter tests/fs/%.py,$(main_tests)) \
 	test_codecs test_net_flood test_fsd_attributes test_fsd_offline_tree test_fsd_names test_grpc_text test_http_fields test_http_text test_jwt \
 	test_kv test_kv_patch test_nesting test_net_server test_net_tls test_net_url test_packed test_peer_frame \
 	test_snapshot_frame test_view test_wal_damage test_escape test_text_file
