@@ -112,7 +112,7 @@ WORKLOADS = {
         "mkdir $D/d; echo 0 >$D/d/f",
         [(0, f"mkdir $D/n && echo $i >$D/n/f && {EXCHANGE} $D/n $D/d && mv $D/n $D/old$i")],
         ((1, "cat $D/d/f"), (2, "ls -l $D/d"), (2, "echo x >>$D/d/log")),
-        races=(f"log': {ENOENT}",),
+        races=(f"log': {ENOENT}", f"d/log: {ENOENT}"),  # ls reports a failed stat or getxattr
         refused=(WRITE_ERROR,),  # the log has moved away with its directory
     ),
     # The last writer waits for more than a second between its open and its write.
