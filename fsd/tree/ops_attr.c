@@ -176,7 +176,7 @@ static void reply_attr(struct op *op, bool keep)
         state_fill_attr(op->fs, op->ino, &a);
         if (keep && !op->fh)
             watched_file_fill_pinned_modes(op, &a);
-        page_cache_note_size(op, (uint64_t)a.st_size);
+        grown = page_cache_note_size(op, (uint64_t)a.st_size);
     } else if (op->ino->kind == INO_FILE) {
         a.st_size = (off_t)(op->ino->view->shows_tree ? visible_size(op) : generated_size(op));
         if (keep && is_stat_of_cached_content(op) && sized_reply_append(op, &a))
@@ -185,11 +185,9 @@ static void reply_attr(struct op *op, bool keep)
         grown = watched_file_keeps_pin(op, &a) ? NULL : page_cache_note_size(op, (uint64_t)a.st_size);
         a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
     }
-    if (grown && !op->fh) { /* with a handle, the kernel needs the size for a seek */
-        sized_reply_attr(op, grown, &a);
+    if (keep && !op->fh && sized_reply_attr(op, grown, &a)) /* with a handle, the kernel needs the size for a seek */
         return;
-    }
-    fuse_reply_attr(op->req, &a, timeout);
+    fuse_reply_attr(op->req, &a, grown ? 0 : timeout);
     op_end(op);
 }
 

@@ -158,17 +158,24 @@ bool sized_reply_append(struct op *op, const struct stat *attr)
     return true;
 }
 
-/* The extension also makes the kernel ignore the replies with the handle's earlier size that it has yet to apply. */
-void sized_reply_attr(struct op *op, const struct fh *fh, const struct stat *attr)
+/* A needless extension would make the kernel ignore the reply too, and keep too large a size for the readers of its pages. */
+static bool needs_extension(const struct fh *grown)
 {
-    /* A needless extension would make the kernel ignore this reply too, and keep too large a size for the readers of its pages. */
-    if (fh->ino->cached_readers ? is_too_small(fh) : page_cache_may_extend(fh)) {
-        extend(&op->fs->tree->sized_replies, fh);
-        enqueue_attr(op, attr);
-    } else {
-        fuse_reply_attr(op->req, attr, 0);
-    }
+    return grown->ino->cached_readers ? is_too_small(grown) : page_cache_may_extend(grown);
+}
+
+/* The extension also makes the kernel ignore the replies with the handle's earlier size that it has yet to apply. */
+bool sized_reply_attr(struct op *op, const struct fh *grown, const struct stat *attr)
+{
+    struct sized_replies *all = &op->fs->tree->sized_replies;
+
+    if (grown && needs_extension(grown))
+        extend(all, grown);
+    else if (!op->ino->pin || notifier_is_done(all->notifier, op->ino->extension))
+        return false;
+    enqueue_attr(op, attr);
     op_end(op);
+    return true;
 }
 
 void sized_replies_start(struct fs *fs)

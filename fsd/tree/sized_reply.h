@@ -29,8 +29,11 @@ void sized_replies_stop(struct fs *fs);
 
 /* Replies with the handle fi->fh, now or later, and ends op. */
 void sized_reply_open(struct op *op, const struct fuse_file_info *fi);
-/* Replies to a getattr that has moved the caller's handle to a larger revision, now or later, and ends op. */
-void sized_reply_attr(struct op *op, const struct fh *fh, const struct stat *attr);
+/*
+ * Replies later to a getattr, and ends op, if it has to wait for an extension: for `grown`, which is the caller's handle that has moved to a
+ * larger revision or NULL, or for another reader of the same pin. Otherwise returns false, without a reply.
+ */
+bool sized_reply_attr(struct op *op, const struct fh *grown, const struct stat *attr);
 /*
  * Replies later to a getattr of a file that has grown under its cached readers, with the new size, and ends op. The caller may map that
  * many bytes, even if the kernel ignores the reply. Returns false, without a reply, if the kernel has the size already.
