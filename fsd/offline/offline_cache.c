@@ -28,6 +28,7 @@
 #define RETRY_NS (1 * NS_PER_S)             /* delay after a failed request */
 #define PROGRESS_DELAY_NS (100 * NS_PER_MS) /* from an event to the progress request */
 #define PROGRESS_WAIT_NS (5 * NS_PER_S)     /* a store that responds for this long, but not with progress, never will */
+#define PROGRESS_LATE_NS (600 * NS_PER_S)   /* that time after an earlier progress response; the endpoint may have changed */
 #define REWRITE_PAUSE_NS (5 * NS_PER_S)     /* added to the pause after each failed rewrite */
 #define REWRITE_PAUSE_NS_MAX (60 * NS_PER_S)
 #define FRAME_OVERHEAD 64u /* approximate overhead per key in the file */
@@ -53,6 +54,7 @@ struct offline_cache {
     struct buf owner;  /* the prefix and, after a NUL, the user */
     int64_t silent_ns; /* when the connection was last found silent */
     struct staged_events staged;
+    bool gets_progress; /* the store has sent a progress response */
     /* download */
     bool needs_download; /* a watch was opened that resumes no earlier one */
     bool is_downloading;
@@ -292,7 +294,15 @@ static void take_events(struct fs *fs, Mvccpb__Event **events, size_t count, int
         watch_ask_progress(fs);
 }
 
-/* The store ignores a progress request while a watch lags, so the request is repeated. Some proxies ignore all of them. */
+/* Some proxies ignore all progress requests. A slow link only delays the response. */
+static bool is_progress_ignored(const struct offline_cache *c)
+{
+    int64_t wait_ns = c->gets_progress ? PROGRESS_LATE_NS : PROGRESS_WAIT_NS;
+
+    return grpc_channel_heard_ns(c->fs->channel) - c->staged.since_ns > wait_ns;
+}
+
+/* The store ignores a progress request while a watch lags, so the request is repeated. */
 static void on_progress_timer(void *arg)
 {
     struct fs *fs = arg;
@@ -301,7 +311,7 @@ static void on_progress_timer(void *arg)
     watch_ask_progress(fs);
     if (!c->staged.rev || !fs_watch_is_up(fs))
         return;
-    if (!c->staged.is_cut && grpc_channel_heard_ns(fs->channel) - c->staged.since_ns > PROGRESS_WAIT_NS)
+    if (!c->staged.is_cut && is_progress_ignored(c))
         apply_staged(c);
     else
         request_progress_soon(c);
@@ -311,7 +321,10 @@ static void set_watch_rev(struct fs *fs, int64_t rev)
 {
     struct offline_cache *c = fs->keep;
 
-    if (!c || rev < c->staged.rev)
+    if (!c)
+        return;
+    c->gets_progress = true;
+    if (rev < c->staged.rev)
         return;
     apply_staged(c);
     if (!c->has_tree || c->is_downloading || rev < c->tree.watch_rev)
@@ -477,6 +490,8 @@ static void on_established(struct fs *fs)
     if (!c)
         return;
     c->staged.since_ns = loop_now_ns(fs->loop);
+    if (!c->gets_progress)
+        watch_ask_progress(fs);
     if (c->needs_download || c->is_downloading || !c->has_tree) {
         c->needs_download = false;
         loop_timer_cancel(fs->loop, &c->retry);

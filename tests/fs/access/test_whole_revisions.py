@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A revision that changes a file's content and its mode is never seen in part, on raftd or etcd, although it arrives as two events."""
 
+import concurrent.futures
 import contextlib
 import os
 
@@ -81,6 +82,31 @@ def test_half_a_revision_shows_no_secret(store, mount_on, publish, half, old, ne
         mount.wait_idle(ignore=["watch", "delayed-invalidations"])
         with proxy.refusing("KV/Txn", UNKNOWN, "no") if fails_reads else contextlib.nullcontext():
             check_whole(mount)
+
+
+@pytest.mark.parametrize("delay_seconds", [0, 6])
+@pytest.mark.parametrize(("half", "old", "new"), [("content", PUBLIC, SECRET), ("attributes", SECRET, PUBLIC)])
+def test_half_a_revision_shows_no_secret_offline(store, mount_on, publish, tmp_path_factory, clock, half, old, new, delay_seconds):
+    """The longer delay exceeds the time after which the offline cache assumes that a proxy ignores progress requests."""
+    publish(*old)
+    with HalfWatch(store.leader().client_port) as proxy:
+        mount = mount_on(None, "allow_other", f"keep={tmp_path_factory.mktemp('cache')}", source=proxy.url, clock=clock)
+        mount.wait_idle()
+        assert read(mount.at("app/f")) == old[0]
+        proxy.passes = half
+        publish(*new)
+        wait_until("one event has passed", lambda: proxy.has_passed)
+        for _ in range(delay_seconds + 1):
+            assert not os.path.exists(mount.linearizable("absent"))  # the store still responds
+            clock.advance(1)
+        proxy.is_refusing = True
+        proxy.cut()
+        wait_until("the mount tries to reconnect", lambda: proxy.refusals)
+        assert os.listdir(mount.at("app")) == ["f"]
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            checking = pool.submit(check_whole, mount)
+            wait_until("the calls return or time out", lambda: checking.done() or clock.advance(10))
+            checking.result()
 
 
 def test_a_linearizable_read_shows_no_secret_in_the_plain_tree(store, mount_on, publish):
