@@ -345,6 +345,31 @@ static bool has_succeeded(const Etcdserverpb__TxnResponse *r)
     return r && r->succeeded && r->header;
 }
 
+/* Returns whether a write has required other attributes than the tree has. */
+static bool lacks_compared_attributes(const struct offline_tree *t, const Etcdserverpb__TxnRequest *r)
+{
+    for (size_t n = 0; n < r->n_compare; n++) {
+        const Etcdserverpb__Compare *c = r->compare[n];
+        struct slice key = slice_of(c->key.data, c->key.len), directory, component;
+        if (c->target_union_case != ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION || c->range_end.len)
+            continue;
+        if (attributes_owner(key, &directory, &component) && offline_tree_mod_rev(t, key) != c->mod_revision)
+            return true;
+    }
+    return false;
+}
+
+/* Returns whether a write has found newer content than the tree has. A change of a file's mode or owner starts by reading its key. */
+static bool lacks_found_content(const struct offline_tree *t, const Etcdserverpb__TxnResponse *r)
+{
+    const Mvccpb__KeyValue *kv = txn_kv(r, 0);
+
+    if (!kv || kv->mod_revision >= r->header->revision)
+        return false;
+    return offline_tree_mod_rev(t, slice_of(kv->key.data, kv->key.len)) < kv->mod_revision;
+}
+
+/* A write is left to the watch if the tree would combine it with an outdated mode or outdated content. */
 static void on_write(struct fs *fs, const char *path, struct slice request, struct slice response)
 {
     struct offline_cache *c = fs->keep;
@@ -357,7 +382,7 @@ static void on_write(struct fs *fs, const char *path, struct slice request, stru
         return;
     r = etcdserverpb__txn_request__unpack(NULL, request.len, request.data);
     done = etcdserverpb__txn_response__unpack(NULL, response.len, response.data);
-    if (r && has_succeeded(done))
+    if (r && has_succeeded(done) && !lacks_compared_attributes(&c->tree, r) && !lacks_found_content(&c->tree, done))
         offline_tree_apply_txn(&c->tree, &c->watched, r, done->header->revision);
     if (r)
         etcdserverpb__txn_request__free_unpacked(r, NULL);

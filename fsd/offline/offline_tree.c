@@ -297,6 +297,13 @@ void offline_tree_drop_tombstone(struct offline_tree *t, struct slice key)
     drop(t, k);
 }
 
+int64_t offline_tree_mod_rev(const struct offline_tree *t, struct slice key)
+{
+    const struct offline_key *k = find(t, key);
+
+    return k && !k->is_deleted ? k->kv.mod_revision : 0;
+}
+
 const Mvccpb__KeyValue *offline_tree_newest(const struct offline_tree *t)
 {
     const Mvccpb__KeyValue *newest = NULL;

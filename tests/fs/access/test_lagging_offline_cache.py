@@ -1,0 +1,54 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The offline cache can lack revisions that the mount has seen. Its responses must neither mix with those nor undo them."""
+
+import concurrent.futures
+import os
+
+import pytest
+from access.local_users import run_as_user
+from access.test_whole_revisions import HalfWatch
+from conftest import read, sh, wait_until, write
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+
+
+@pytest.fixture
+def link(store):
+    with HalfWatch(store.leader().client_port) as proxy:
+        yield proxy
+
+
+@pytest.fixture
+def lagging(link, there, mount_on, tmp_path, clock):
+    """A mount with an offline cache, whose watch delivers nothing until the next outage."""
+    sh("echo secret >private; chmod 600 private; echo hello >public; chmod 644 public; mkdir d", cwd=there.path)
+    mount = mount_on(None, "allow_other", f"keep={tmp_path}", source=link.url, clock=clock)
+    mount.wait_idle()
+    link.passes = "nothing"
+    return mount
+
+
+def during_outage(link, mount, clock, call):
+    link.is_refusing = True
+    link.cut()
+    wait_until("the mount tries to reconnect", lambda: link.refusals)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        calling = pool.submit(call)
+        wait_until("the calls return or time out", lambda: calling.done() or clock.advance(10))
+    link.passes, link.is_refusing = None, False
+    wait_until("the mount is back", lambda: "watch" not in mount.pending() or clock.advance(1))
+    mount.wait_idle()
+    return calling.result()
+
+
+def test_a_local_chmod_shows_no_earlier_secret(link, lagging, there, clock):
+    assert read(lagging.at("private")) == b"secret\n"
+    write(there.at("private"), b"hello")
+    os.chmod(lagging.at("private"), 0o644)
+    assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat private"))
+
+
+def test_a_local_write_gets_no_earlier_mode(link, lagging, there, clock):
+    os.chmod(there.at("public"), 0o600)
+    write(lagging.linearizable("public"), b"secret")
+    assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat public"))
