@@ -417,8 +417,9 @@ static bool is_answered_from_kept(struct op *op)
 {
     struct loop *l = op->fs->loop;
 
-    if (!op->call.repeatable || !op->fs->fallback ||
-        !op->fs->fallback->respond(op->fs, op->call.path, buf_slice(&op->request), &op->call.offline_response))
+    op->call.is_offline = op->call.repeatable && op->fs->fallback &&
+                          op->fs->fallback->respond(op->fs, op->call.path, buf_slice(&op->request), &op->call.offline_response);
+    if (!op->call.is_offline)
         return false;
     NOTIFY_SUBSCRIBERS(op->fs, on_fallback_read, op->fs);
     loop_timer_set(l, &op->call.timer, loop_now_ns(l));

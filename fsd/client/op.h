@@ -50,6 +50,7 @@ struct op_call {
     struct loop_timer timer;     /* for the retry, or for the deadline while waiting for a turn */
     struct loop_timer grace;     /* limits the wait for a response after an interrupt */
     struct buf offline_response; /* a response from the offline cache, delivered when the timer fires */
+    bool is_offline;             /* the offline cache has served the last request */
 };
 
 /* A wait for a turn on a key, for a revision, for an invalidation or for a timer. */

@@ -340,6 +340,11 @@ int64_t offline_cache_watch_rev(const struct fs *fs)
     return offline_cache_has_tree(fs) ? fs->keep->tree.watch_rev : 0;
 }
 
+int64_t offline_cache_absence_rev(const struct op *op)
+{
+    return op->call.is_offline ? offline_cache_watch_rev(op->fs) : op->rev;
+}
+
 static bool has_succeeded(const Etcdserverpb__TxnResponse *r)
 {
     return r && r->succeeded && r->header;

@@ -29,6 +29,8 @@ void offline_cache_flush(struct fs *fs);
 void offline_cache_set_fresh_time(struct fs *fs, int64_t ns);
 /* Returns the revision up to which the cache has all changes; 0 if that is unknown or there is no tree. */
 int64_t offline_cache_watch_rev(const struct fs *fs);
+/* Returns the revision at which op's response shows a key to be absent. The cache can be older than its response says. */
+int64_t offline_cache_absence_rev(const struct op *op);
 /*
  * Returns how much longer -o max_staleness allows the tree to be served, by the wall clock: 0 if it is too old, and OFFLINE_AGE_UNKNOWN if
  * that clock is behind the tree's time.

@@ -12,6 +12,7 @@
 #include "fsd/cache/state.h"
 #include "fsd/cache/torn.h"
 #include "fsd/client/permitted.h"
+#include "fsd/offline/offline_cache.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/page_cache.h"
 #include "fsd/tree/setattr.h"
@@ -239,8 +240,8 @@ static void on_attr(struct op *op, enum status st, struct slice answer)
     else if (kv)
         take_file(op, kv, txn_kv(r, 1));
     else
-        state_absent(fs, i->view, ino_key(i), slice_of(NULL, 0), op->rev);
-    if (kv && torn_is(fs, i)) {
+        state_absent(fs, i->view, ino_key(i), slice_of(NULL, 0), offline_cache_absence_rev(op));
+    if ((kv || op->call.is_offline) && torn_is(fs, i)) {
         torn_read_again(op, ask_attr);
         return;
     }

@@ -16,6 +16,7 @@
 #include "fsd/client/fence.h"
 #include "fsd/client/permitted.h"
 #include "fsd/inode/estale.h"
+#include "fsd/offline/offline_cache.h"
 #include "fsd/tree/closing.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/late_open.h"
@@ -433,7 +434,7 @@ static void on_value(struct op *op, enum status st, struct slice answer)
     readahead_apply(op, ino_key(op->ino), r, 2);
     kv = txn_kv(r, 0);
     if (!kv) {
-        state_absent(fs, op->ino->view, ino_key(op->ino), slice_of(NULL, 0), op->rev);
+        state_absent(fs, op->ino->view, ino_key(op->ino), slice_of(NULL, 0), offline_cache_absence_rev(op));
         open_what_went(op);
         return;
     }

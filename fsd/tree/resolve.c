@@ -17,6 +17,7 @@
 #include "fsd/client/permitted.h"
 #include "fsd/client/roles.h"
 #include "fsd/client/watch.h"
+#include "fsd/offline/offline_cache.h"
 #include "fsd/offline/staleness.h"
 #include "fsd/tree/list_ahead.h"
 #include "fsd/tree/tree.h"
@@ -397,7 +398,7 @@ static void on_found(struct op *op, enum status st, struct slice answer)
         op_set_ino(op, ino_get(&fs->table, op->parent->view, INO_FILE, buf_slice(&op->key)));
         op_set_ino(op, attr_take_file(fs, op->ino, file, txn_kv(r, all), op->rev));
     } else {
-        state_absent(fs, op->parent->view, buf_slice(&op->key), buf_slice(&op->end), op->rev);
+        state_absent(fs, op->parent->view, buf_slice(&op->key), buf_slice(&op->end), offline_cache_absence_rev(op));
         op_set_ino(op, NULL);
     }
     tell_twin(op, op->ino);

@@ -52,3 +52,14 @@ def test_a_local_write_gets_no_earlier_mode(link, lagging, there, clock):
     os.chmod(there.at("public"), 0o600)
     write(lagging.linearizable("public"), b"secret")
     assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat public"))
+
+
+@pytest.mark.parametrize("name", ["new", "public"])
+def test_a_reader_keeps_following_a_newer_file(link, lagging, there, clock, name):
+    sh(f"echo one >tmp; mv tmp {name}", cwd=there.path)
+    with open(lagging.at(name), "rb", buffering=0) as file:
+        assert file.read() == b"one\n"
+        during_outage(link, lagging, clock, lambda: sh(f"mkdir {name}; stat {name}; true", cwd=lagging.path))
+        sh(f"echo two >>{name}", cwd=there.path)
+        lagging.wait_idle()
+        assert (os.fstat(file.fileno()).st_nlink, file.read()) == (1, b"two\n")
