@@ -262,14 +262,47 @@ static bool postpones_growth(const struct fs *fs, const struct ino *i)
     return has_new_cached_reader(fs, i);
 }
 
+/* Call it before the heir loses content that a postponed inode may still wait for. */
+static void save_last_append(const struct fs *fs, struct ino *i)
+{
+    const struct ino *heir = i->heir;
+
+    if (!i->is_postponed || !i->follows || !heir->value)
+        return;
+    if (torn_is(fs, heir) || attr_has_later_modes(i))
+        return;
+    blob_unref(i->last_append.value);
+    i->last_append = (struct last_append){blob_ref(heir->value), heir->mod_rev, heir->mod_time_ns, heir->version};
+}
+
+static bool take_last_append(struct fs *fs, struct ino *i)
+{
+    struct last_append last = i->last_append;
+    bool grows = last.mod_rev > i->mod_rev && judge_change(i, last.value) != CHANGE_NEW_INODE;
+
+    i->last_append = (struct last_append){0};
+    if (grows) {
+        let_grow(fs, i, last.value, last.mod_rev);
+        i->mod_rev = last.mod_rev;
+        i->mod_time_ns = last.mod_time_ns;
+        i->version = last.version;
+        i->size = last.value->len;
+        ino_set_value(&fs->table, i, last.value);
+    }
+    blob_unref(last.value);
+    return grows;
+}
+
 bool state_follow_heir(struct fs *fs, struct ino *i)
 {
     const struct ino *heir = i->heir;
 
-    if (!i->is_postponed || !heir || !i->follows)
+    if (!i->is_postponed)
         return false;
     if (has_new_cached_reader(fs, i)) /* it may have just got the last page, whose padding a larger size would turn into data */
         return false;
+    if (!heir || !i->follows)
+        return take_last_append(fs, i);
     if (!heir->value || torn_is(fs, heir))
         return false;
     i->is_postponed = false;
@@ -291,7 +324,10 @@ static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *
         if (old->mod_rev >= kv->mod_revision)
             continue;
         state_follow_heir(fs, old);
-        old->follows = old->follows && judge_change(old, value) != CHANGE_NEW_INODE;
+        if (old->follows && judge_change(old, value) == CHANGE_NEW_INODE) {
+            save_last_append(fs, old);
+            old->follows = false;
+        }
         old->is_postponed |= postpones_growth(fs, old);
         if (!old->follows || old->is_postponed)
             continue;
@@ -375,8 +411,10 @@ static void unname(struct fs *fs, struct ino *i)
 {
     struct ino *old;
 
-    TAILQ_FOREACH (old, &i->retirees, retiree)
+    TAILQ_FOREACH (old, &i->retirees, retiree) {
         state_follow_heir(fs, old);
+        save_last_append(fs, old);
+    }
     torn_note_removal(fs, i);
     if (i->linked)
         i->unnamed_ns = loop_now_ns(fs->loop);

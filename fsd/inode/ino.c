@@ -161,6 +161,7 @@ static void ino_free(struct ino_table *t, struct ino *i)
     blob_unref(i->value);
     attributes_fini(&i->attributes);
     blob_unref(i->witness);
+    blob_unref(i->last_append.value);
     page_pin_drop(&i->pin);
     file_unref(&t->files, i->file);
     leave_view(t, past_of(i->view));

@@ -29,6 +29,12 @@ enum ino_kind { INO_FILE, INO_DIR };
 
 TAILQ_HEAD(ino_list, ino);
 
+/* The last revision that only appended to a postponed inode, before its file was overwritten or removed. */
+struct last_append {
+    struct blob *value;
+    int64_t mod_rev, mod_time_ns, version;
+};
+
 struct ino {
     uint64_t id;
     const struct view *view;
@@ -43,6 +49,7 @@ struct ino {
     bool is_private;          /* a retired one that was made for one reader (fsd/tree/watched_file.h) */
     struct ino_list retirees; /* whose heir this is */
     TAILQ_ENTRY(ino) retiree;
+    struct last_append last_append;
     uint64_t parent_id; /* a file: the directory in which the kernel has last got its name */
     bool removed;      /* the name is gone */
     int64_t unnamed_ns; /* when it was retired, or removed without that */

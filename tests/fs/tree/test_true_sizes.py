@@ -125,6 +125,27 @@ def test_an_append_reaches_the_new_readers_of_a_shortened_file(store, mount_on, 
         assert os.pread(fd, 2 * len(LOG), 0) == LINE + LOG
 
 
+@pytest.mark.parametrize("later", ["rm log", "mv log log.1", "echo other >log"])
+def test_a_postponed_append_outlasts_its_file(store, mount_on, keys, there, clock, later):
+    keys.put(b"log", LOG[:100])
+    mount = mount_on(store.leader(), clock=clock)
+    mount.wait_idle()
+    os.stat(mount.at("log"))
+    keys.put(b"log", LINE)
+    mount.wait_idle()
+    with contextlib.ExitStack() as stack:
+        with clock.slowed():
+            for _ in range(2):
+                stack.callback(os.close, fd := os.open(mount.at("log"), os.O_RDONLY))
+            keys.put(b"log", LINE + LOG)
+            wait_until("the append has arrived", lambda: "watch" not in mount.pending())
+            sh(later, cwd=there.path)
+            wait_until("the later change has arrived", lambda: "watch" not in mount.pending())
+        clock.advance(NEW_READER_SECONDS)
+        mount.wait_idle()
+        assert os.pread(fd, 2 * len(LOG), 0) == LINE + LOG
+
+
 def in_container(raftfs, tmp_path):
     """Returns a program that runs raftfs in its own PID namespace."""
     (contained := tmp_path / "contained").write_text(f'#!/bin/sh\nexec unshare --pid --fork --kill-child {raftfs} "$@"\n')
