@@ -10,6 +10,7 @@ import pytest
 import servers
 from conftest import Keys, read, sh, wait_until, write
 
+KERNEL = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
 SOON = ["delayed-invalidations"]
 
 
@@ -88,7 +89,8 @@ def test_names_that_exist_keep_their_processes_and_mounts(site, tmp_path):
         inside = {place: stack.enter_context(subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=here.at(place))) for place in places}
         stack.enter_context(bound(tmp_path / "cover", here.at("d/stays")))
         site.keys.delete(b"implicit/a")
-        sh("rm d/stays; echo 2 > d/stays", cwd=site.there.path)
+        if KERNEL >= (6, 2):  # an older kernel may be unable to expire a name, so the event itself detaches the mount
+            sh("rm d/stays; echo 2 > d/stays", cwd=site.there.path)
         for _ in range(2):  # the second sweep begins after these changes
             before = site.inodes()
             os.stat(here.at(".watch/absent"))
