@@ -5,8 +5,8 @@ import concurrent.futures
 import os
 
 import pytest
+from access.half_watch import HalfWatch
 from access.local_users import run_as_user
-from access.test_whole_revisions import HalfWatch
 from conftest import read, sh, wait_until, write
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")

@@ -5,48 +5,17 @@ import concurrent.futures
 import contextlib
 import os
 
-import h2c
 import pytest
 import raftctl
+from access.half_watch import HalfWatch
 from access.local_users import run_as_user
 from conftest import read, wait_until
 from gateway import Gateway
 
 PUBLIC, SECRET = (b"for everybody", 0o664), (b"secret", 0o600)
 UNKNOWN = 2  # a gRPC code
-WATCH_ID, EVENTS = 2, 11  # fields of WatchResponse
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
-
-
-class HalfWatch(Gateway):
-    """Once `passes` is set, the watch delivers only the events of "content", of "attributes" or of "nothing", and no progress."""
-
-    passes = None
-    has_passed = False
-    _watch = None  # the ID of its HTTP/2 stream
-
-    def _forward_responses(self, client, server, lock, lost):
-        unsent = b""
-        for head, payload in self._frames(server):
-            if head[3] != h2c.DATA or head[5:] != self._watch or not self.passes:
-                with lock:
-                    client.sendall(head + payload)
-                continue
-            unsent += payload
-            while len(unsent) >= (size := 5 + int.from_bytes(unsent[1:5], "big")):
-                message, unsent = unsent[:size], unsent[size:]
-                fields = h2c.parse(message[5:])
-                if EVENTS in fields and self.passes == ("attributes" if WATCH_ID in fields else "content"):
-                    with lock:
-                        client.sendall(size.to_bytes(3, "big") + head[3:] + message)
-                    self.has_passed = True
-
-    def _frames(self, sock):
-        for head, payload in super()._frames(sock):
-            yield head, payload
-            if head[3] == h2c.HEADERS and not self._watch and sock in self.clients() and self.calls[-1].endswith("Watch/Watch"):
-                self._watch = head[5:]
 
 
 @pytest.fixture
