@@ -69,6 +69,7 @@ libfsd_a_SOURCES = \
 	fsd/cache/readahead.c fsd/cache/readahead.h \
 	fsd/cache/revisions.c \
 	fsd/cache/state.c fsd/cache/state.h \
+	fsd/cache/growth.c fsd/cache/growth.h \
 	fsd/cache/torn.c fsd/cache/torn.h \
 	fsd/offline/offline_cache.c fsd/offline/offline_cache.h \
 	fsd/offline/offline_file.c fsd/offline/offline_file.h \

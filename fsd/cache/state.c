@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 #include "fsd/cache/attr_state.h"
+#include "fsd/cache/growth.h"
 #include "fsd/cache/torn.h"
 #include "fsd/client/revclock.h"
 #include "fsd/client/store.h"
@@ -206,115 +207,6 @@ static void fill(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, uint6
 
 /* ---- a new value reaches those who read ---- */
 
-static bool only_grows(const struct fh *fh, const struct blob *value)
-{
-    return slice_has_prefix(blob_slice(value), blob_slice(fh->value));
-}
-
-static enum change_how judge_change(const struct ino *i, const struct blob *value)
-{
-    const struct fh *reader = ino_cached_reader(i);
-
-    return sharing_change(reader, reader && only_grows(reader, value));
-}
-
-/* Whoever has read the beginning of this value goes on with it. */
-static void let_grow(struct fs *fs, struct ino *i, struct blob *value, int64_t rev)
-{
-    struct fh *fh;
-
-    TAILQ_FOREACH (fh, &i->readers, link) {
-        if (fh->rev >= rev || !only_grows(fh, value))
-            continue;
-        fh->pages.has_grown |= i->file && !fh->cached && value->len > blob_slice(fh->value).len;
-        fh_set_value(fh, value, rev);
-    }
-    if (i->pin && i->pin->rev < rev && slice_has_prefix(blob_slice(value), blob_slice(i->pin->value)))
-        page_pin_move(i->pin, value, rev);
-    if (!i->cached_readers)
-        return;
-    i->page_rev = 0;
-    if (i->is_shrinking)
-        return;
-    if (notifier_is_done(fs->teller.notifier, i->grown))
-        i->size_before = i->size;
-    i->grown = tell_pages(&fs->teller, i);
-}
-
-static bool has_new_cached_reader(const struct fs *fs, const struct ino *i)
-{
-    const struct fh *fh;
-
-    TAILQ_FOREACH (fh, &i->readers, link)
-        if (fh->cached && loop_now_ns(fs->loop) - fh->opened_ns < FRESH_NS)
-            return true;
-    return false;
-}
-
-/*
- * The size that the kernel may still have for a shrinking inode would cut appended data anywhere. A single known reader is safe, because
- * only its own calls fill the pages.
- */
-static bool postpones_growth(const struct fs *fs, const struct ino *i)
-{
-    if (!i->is_shrinking || (i->cached_readers == 1 && ino_cached_reader(i)->pid))
-        return false;
-    return has_new_cached_reader(fs, i);
-}
-
-/* Call it before the heir loses content that a postponed inode may still wait for. */
-static void save_last_append(const struct fs *fs, struct ino *i)
-{
-    const struct ino *heir = i->heir;
-
-    if (!i->is_postponed || !i->follows || !heir->value)
-        return;
-    if (torn_is(fs, heir) || attr_has_later_modes(i))
-        return;
-    blob_unref(i->last_append.value);
-    i->last_append = (struct last_append){blob_ref(heir->value), heir->mod_rev, heir->mod_time_ns, heir->version};
-}
-
-static bool take_last_append(struct fs *fs, struct ino *i)
-{
-    struct last_append last = i->last_append;
-    bool grows = last.mod_rev > i->mod_rev && judge_change(i, last.value) != CHANGE_NEW_INODE;
-
-    i->last_append = (struct last_append){0};
-    if (grows) {
-        let_grow(fs, i, last.value, last.mod_rev);
-        i->mod_rev = last.mod_rev;
-        i->mod_time_ns = last.mod_time_ns;
-        i->version = last.version;
-        i->size = last.value->len;
-        ino_set_value(&fs->table, i, last.value);
-    }
-    blob_unref(last.value);
-    return grows;
-}
-
-bool state_follow_heir(struct fs *fs, struct ino *i)
-{
-    const struct ino *heir = i->heir;
-
-    if (!i->is_postponed)
-        return false;
-    if (has_new_cached_reader(fs, i)) /* it may have just got the last page, whose padding a larger size would turn into data */
-        return false;
-    if (!heir || !i->follows)
-        return take_last_append(fs, i);
-    if (!heir->value || torn_is(fs, heir))
-        return false;
-    i->is_postponed = false;
-    i->follows = judge_change(i, heir->value) != CHANGE_NEW_INODE;
-    if (!i->follows)
-        return false;
-    let_grow(fs, i, heir->value, heir->mod_rev);
-    ino_copy_revision(&fs->table, i, heir);
-    attr_inherit(i, heir);
-    return true;
-}
-
 /* The file has a new value. Its readers, through this inode or one that was retired, keep what they have or see it grow. */
 static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, struct blob *value)
 {
@@ -323,25 +215,25 @@ static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *
     TAILQ_FOREACH (old, &i->retirees, retiree) {
         if (old->mod_rev >= kv->mod_revision)
             continue;
-        state_follow_heir(fs, old);
-        if (old->follows && judge_change(old, value) == CHANGE_NEW_INODE) {
-            save_last_append(fs, old);
+        growth_follow_heir(fs, old);
+        if (old->follows && growth_classify(old, value) == CHANGE_NEW_INODE) {
+            growth_save_last_append(fs, old);
             old->follows = false;
         }
-        old->is_postponed |= postpones_growth(fs, old);
+        old->is_postponed |= growth_is_postponed(fs, old);
         if (!old->follows || old->is_postponed)
             continue;
-        let_grow(fs, old, value, kv->mod_revision);
+        growth_apply(fs, old, value, kv->mod_revision);
         fill(fs, old, kv, value->len);
         ino_set_value(&fs->table, old, value);
     }
-    if (judge_change(i, value) == CHANGE_NEW_INODE) {
+    if (growth_classify(i, value) == CHANGE_NEW_INODE) {
         retire(fs, i, false);
-    } else if (postpones_growth(fs, i)) {
+    } else if (growth_is_postponed(fs, i)) {
         i->is_postponed = true;
         retire(fs, i, true);
     } else {
-        let_grow(fs, i, value, kv->mod_revision);
+        growth_apply(fs, i, value, kv->mod_revision);
     }
 }
 
@@ -412,8 +304,8 @@ static void unname(struct fs *fs, struct ino *i)
     struct ino *old;
 
     TAILQ_FOREACH (old, &i->retirees, retiree) {
-        state_follow_heir(fs, old);
-        save_last_append(fs, old);
+        growth_follow_heir(fs, old);
+        growth_save_last_append(fs, old);
     }
     torn_note_removal(fs, i);
     if (i->linked)

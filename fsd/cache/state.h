@@ -38,8 +38,6 @@ void state_moved_elsewhere(struct fs *fs, struct ino *i);
 void state_committed(struct fs *fs, struct slice key, const Mvccpb__KeyValue *kv, struct blob *value, const struct ino *from);
 /* Leaves i to its page cache readers and gives the name a new inode. Call it before the kernel changes the size. */
 void state_retire_readers(struct fs *fs, struct ino *i);
-/* Gives a retired inode the appends that came while it was shrinking, if that is safe by now. Returns whether it did. */
-bool state_follow_heir(struct fs *fs, struct ino *i);
 /* Apply this mount's own removal of a key or a directory. */
 void state_removed(struct fs *fs, struct slice key);
 void state_directory_removed(struct fs *fs, struct slice prefix);

@@ -45,7 +45,7 @@ struct ino {
     bool retired;             /* stays what its readers opened; the name has another number */
     struct ino *heir;         /* of a retired one: the inode that the name leads to since; held */
     bool follows;             /* ... and its readers see what is appended there */
-    bool is_postponed;        /* an append came while it was shrinking, and waits (state_follow_heir) */
+    bool is_postponed;        /* an append came while it was shrinking, and waits (fsd/cache/growth.h) */
     bool is_private;          /* a retired one that was made for one reader (fsd/tree/watched_file.h) */
     struct ino_list retirees; /* whose heir this is */
     TAILQ_ENTRY(ino) retiree;

@@ -8,6 +8,7 @@
 #include "fsd/access/caller.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/cached_value.h"
+#include "fsd/cache/growth.h"
 #include "fsd/cache/readahead.h"
 #include "fsd/cache/state.h"
 #include "fsd/cache/torn.h"
@@ -355,7 +356,7 @@ static bool extend_for_read(struct op *op)
 
 static void on_found(struct op *op, struct ino *i)
 {
-    if (state_follow_heir(op->fs, i) && extend_for_read(op))
+    if (growth_follow_heir(op->fs, i) && extend_for_read(op))
         return;
     if (torn_rejects_stat(op))
         op_fail(op, ESTALE);

@@ -10,6 +10,7 @@
 #include "fsd/access/caller.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/cached_value.h"
+#include "fsd/cache/growth.h"
 #include "fsd/cache/readahead.h"
 #include "fsd/cache/state.h"
 #include "fsd/cache/torn.h"
@@ -262,7 +263,7 @@ static void reply_open(struct op *op)
     i = op->ino;
     if (!o->wants_handle && !(o->fi.flags & OPENED_BY_EXEC) && !caller_confirm_open(op, o->fi.flags))
         return;
-    state_follow_heir(fs, i);
+    growth_follow_heir(fs, i);
     fh = fh_open(op);
     fh->creates = o->wants_handle;
     if (o->wants_handle)
