@@ -102,48 +102,47 @@ def map_without_fstat(fd, size):
         return os.pread(copy.fileno(), size, 0)
 
 
-@pytest.mark.parametrize("later", ["true", "rm log", "mv log log.1", "echo other >log", "cmp log {link}"])
-def test_an_append_reaches_the_new_readers_of_a_shortened_file(store, mount_on, keys, there, clock, later):
-    """The kernel still has the first size, which would cut a splice within the appended data."""
+@pytest.fixture
+def postponed(store, mount_on, keys, clock):
+    """Yields a mount and one of two new readers of a log that has just grown. The kernel still has the size from before it shrank."""
     keys.put(b"log", LOG[:100])
     mount = mount_on(store.leader(), clock=clock)
     mount.wait_idle()
     os.stat(mount.at("log"))
     keys.put(b"log", LINE)
     mount.wait_idle()
-    with contextlib.ExitStack() as stack:
-        with clock.slowed():
-            for _ in range(2):
-                stack.callback(os.close, fd := os.open(mount.at("log"), os.O_RDONLY))
-            keys.put(b"log", LINE + LOG)
-            wait_until("the event has arrived", lambda: "watch" not in mount.pending())
-            assert map_without_fstat(fd, len(LINE)) == LINE
-        clock.advance(NEW_READER_SECONDS)
-        there.wait_idle()
-        sh(later.format(link=f"/proc/{os.getpid()}/fd/{fd}"), cwd=there.path)
-        mount.wait_idle()
-        assert os.pread(fd, 2 * len(LOG), 0) == LINE + LOG
+    with contextlib.ExitStack() as stack, clock.slowed():
+        for _ in range(2):
+            stack.callback(os.close, fd := os.open(mount.at("log"), os.O_RDONLY))
+        keys.put(b"log", LINE + LOG)
+        wait_until("the append has arrived", lambda: "watch" not in mount.pending())
+        yield mount, fd
+
+
+def let_readers_age(clock):
+    clock.set_slowdown(1)
+    clock.advance(NEW_READER_SECONDS)
+
+
+@pytest.mark.parametrize("later", ["true", "rm log", "mv log log.1", "echo other >log", "cmp log {link}"])
+def test_an_append_reaches_the_new_readers_of_a_shortened_file(there, postponed, clock, later):
+    mount, fd = postponed
+    assert map_without_fstat(fd, len(LINE)) == LINE
+    let_readers_age(clock)
+    there.wait_idle()
+    sh(later.format(link=f"/proc/{os.getpid()}/fd/{fd}"), cwd=there.path)
+    mount.wait_idle()
+    assert os.pread(fd, 2 * len(LOG), 0) == LINE + LOG
 
 
 @pytest.mark.parametrize("later", ["rm log", "mv log log.1", "echo other >log"])
-def test_a_postponed_append_outlasts_its_file(store, mount_on, keys, there, clock, later):
-    keys.put(b"log", LOG[:100])
-    mount = mount_on(store.leader(), clock=clock)
+def test_a_postponed_append_outlasts_its_file(there, postponed, clock, later):
+    mount, fd = postponed
+    sh(later, cwd=there.linearizable())
+    wait_until("the later change has arrived", lambda: "watch" not in mount.pending())
+    let_readers_age(clock)
     mount.wait_idle()
-    os.stat(mount.at("log"))
-    keys.put(b"log", LINE)
-    mount.wait_idle()
-    with contextlib.ExitStack() as stack:
-        with clock.slowed():
-            for _ in range(2):
-                stack.callback(os.close, fd := os.open(mount.at("log"), os.O_RDONLY))
-            keys.put(b"log", LINE + LOG)
-            wait_until("the append has arrived", lambda: "watch" not in mount.pending())
-            sh(later, cwd=there.path)
-            wait_until("the later change has arrived", lambda: "watch" not in mount.pending())
-        clock.advance(NEW_READER_SECONDS)
-        mount.wait_idle()
-        assert os.pread(fd, 2 * len(LOG), 0) == LINE + LOG
+    assert os.pread(fd, 2 * len(LOG), 0) == LINE + LOG
 
 
 def in_container(raftfs, tmp_path):
