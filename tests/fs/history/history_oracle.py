@@ -7,6 +7,7 @@ root is "". An Answer is true if one version since its floor has all of its fact
 
 import bisect
 import collections
+import itertools
 import stat
 import typing
 import zlib
@@ -86,6 +87,13 @@ class History:
     def has_lost_directory(self, path, floor):
         """Returns whether a directory at or above the path was removed, moved or replaced after that revision."""
         return bool(path) and (self._replaced.get(path, 0) > floor or self.has_lost_directory(path.rpartition("/")[0], floor))
+
+    def was_public_while_empty(self, path, floor, content):
+        """Returns whether a revision after the floor gave this content to an empty file that every user could open."""
+        for (_, before), (revision, after) in itertools.pairwise(self._versions_of(path)):
+            if revision > floor and after.get("content") == content:
+                return has_facts(before, {"size": 0, "is_public": True, "identity": after["identity"]})
+        return False
 
     def objection(self, answer):
         """Returns why the answer is wrong, or None."""

@@ -38,6 +38,7 @@ SHOWN_OBJECTIONS = 2  # of each kind
 INIT_OPTIONS = ["_netdev", "nofail", "allow_other", "wait=86400"]  # of raftctl init, without TLS
 IS_ROOT = os.geteuid() == 0
 EMPTY_LISTING = Tolerance("history: a directory that is removed after its open lists nothing, as on a disk")
+EARLY_OPEN = Tolerance("history: a user who opened a file while it was empty and public reads its first content, as on a disk")
 STALE_NAME = Tolerance("history: a call fails with ESTALE while a directory of its path is replaced")
 
 
@@ -311,6 +312,8 @@ class Trial(contextlib.ExitStack):
     def _is_tolerated(self, answer):
         if answer.facts == {"names": ()}:
             return EMPTY_LISTING.accepts(not self._history.objection(answer._replace(facts={"kind": ABSENT})))
+        if answer.facts.get("is_public"):
+            return EARLY_OPEN.accepts(self._history.was_public_while_empty(answer.path, answer.floor, answer.facts["content"]))
         return STALE_NAME.accepts(answer.facts == {"error": "ESTALE"} and self._history.has_lost_directory(answer.path, answer.floor))
 
     def _judge(self, name, answers):

@@ -78,3 +78,9 @@ def test_attributes_stay_with_their_file():
 def test_a_write_replaces_nothing():
     history = history_of([("/t/d/", b""), ("/t/f", b"1")], [("/t/f", b"2"), ("/t/d/", None), ("/t/d/", b"")])
     assert [history.has_lost_directory(*case) for case in (("f", 2), ("d/g", 2), ("d/g", 3))] == [False, True, False]
+
+
+@pytest.mark.parametrize(("old", "floor", "expected"), [(b"", 2, True), (b"", 3, False), (b"open", 2, False)])
+def test_only_an_empty_file_can_have_been_opened_before_its_secret(old, floor, expected):
+    history = history_of([("/t/f", old)], [("/t/f", b"secret"), attributes("/t/f", stat.S_IFREG | 0o600, 2)])
+    assert history.was_public_while_empty("f", floor, digest(b"secret")) == expected
