@@ -241,13 +241,31 @@ static bool waits_for_seat(struct op *op)
     return renewal == RENEWAL_WAITS;
 }
 
+/* An open by name cannot follow a symbolic link that has replaced the file. A reader gets the old file; otherwise this returns false. */
+static bool avoid_link(struct op *op)
+{
+    const struct opening *o = op->own;
+
+    if (!o->seat || !attr_is_link(op->ino))
+        return true;
+    if (opening_changes(o->fi.flags) || !o->seat->value || o->seat->stays_torn)
+        return false;
+    op_set_ino(op, o->seat);
+    return true;
+}
+
 static void reply_open(struct op *op)
 {
     struct fs *fs = op->fs;
-    struct ino *i = op->ino;
+    struct ino *i;
     struct opening *o = op->own;
     struct fh *fh;
 
+    if (!avoid_link(op)) {
+        op_fail(op, ESTALE);
+        return;
+    }
+    i = op->ino;
     if (!o->wants_handle && !opening_changes(o->fi.flags) && watched_file_diverts(op, o->fi.flags & OPENED_BY_EXEC)) {
         op_fail(op, ESTALE);
         return;

@@ -210,3 +210,15 @@ def test_a_late_open_beside_a_reader_that_stays_gets_the_size_of_its_content(raf
                 wait_until("the event has arrived", lambda: "watch" not in mount.pending())
                 with open(f"/proc/self/fd/{staying.fileno()}", "rb") as file:
                     assert os.fstat(file.fileno()).st_size == len(file.read())
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_a_late_open_reads_no_link_as_a_file(raftfs, store, prefix, there, tmp_path):
+    write(there.at("f"), b"old")
+    with mounts.Mount(in_container(raftfs, tmp_path), store.leader().client_url, [f"prefix={prefix}", PATIENT]) as mount:
+        mount.wait_idle()
+        with contextlib.ExitStack() as stack:
+            stack.callback(os.close, name := os.open(mount.at("f"), os.O_PATH))
+            sh("ln -s target new; mv new f", cwd=there.path)
+            mount.wait_idle()
+            assert read(f"/proc/self/fd/{name}") == b"old"
