@@ -91,6 +91,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/ops_create.c \
 	fsd/tree/ops_dir.c \
 	fsd/tree/ops_file.c \
+	fsd/tree/ops_handle.c \
 	fsd/tree/ops_remove.c \
 	fsd/tree/ops_rename.c \
 	fsd/tree/ops_setattr.c \
