@@ -221,8 +221,10 @@ static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *
             old->follows = false;
         }
         old->is_postponed |= growth_is_postponed(fs, old);
-        if (!old->follows || old->is_postponed)
+        if (!old->follows || old->is_postponed) {
+            torn_note_left_behind(fs, old);
             continue;
+        }
         growth_apply(fs, old, value, kv->mod_revision);
         fill(fs, old, kv, value->len);
         ino_set_value(&fs->table, old, value);
@@ -235,6 +237,8 @@ static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *
     } else {
         growth_apply(fs, i, value, kv->mod_revision);
     }
+    if (i->retired)
+        torn_note_left_behind(fs, i);
 }
 
 static void renew(struct fh *fh, const struct ino *now)
@@ -306,6 +310,7 @@ static void unname(struct fs *fs, struct ino *i)
     TAILQ_FOREACH (old, &i->retirees, retiree) {
         growth_follow_heir(fs, old);
         growth_save_last_append(fs, old);
+        torn_note_left_behind(fs, old);
     }
     torn_note_removal(fs, i);
     if (i->linked)

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/watch.h"
 
@@ -52,6 +53,26 @@ void torn_note_removal(const struct fs *fs, struct ino *i)
 
     if (i->linked && (lacks_attributes(fs, i) || has_newer_attributes))
         i->stays_torn = true;
+}
+
+/* Returns whether a retired inode has the newest content, but perhaps not its mode and its owner. */
+static bool shares_torn_content(const struct fs *fs, const struct ino *i)
+{
+    if (!i->heir || i->mod_rev < i->heir->mod_rev)
+        return false;
+    return lacks_attributes(fs, i->heir) || attr_has_later_modes(i);
+}
+
+void torn_note_left_behind(const struct fs *fs, struct ino *retired)
+{
+    retired->has_doubtful_modes |= shares_torn_content(fs, retired);
+}
+
+bool torn_has_doubtful_modes(const struct fs *fs, const struct ino *i)
+{
+    if (i->stays_torn && torn_past_rev(i))
+        return true;
+    return i->has_doubtful_modes || shares_torn_content(fs, i);
 }
 
 /* The kernel does not retry an fstat(2), and the retry through a bind mount reaches the same inode. */

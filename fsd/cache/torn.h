@@ -20,6 +20,10 @@ void torn_await_content(struct fs *fs, struct slice key, int64_t rev);
 void torn_note_event(struct fs *fs, const struct ino *i, int64_t rev);
 /* Call it before the inode loses its name. */
 void torn_note_removal(const struct fs *fs, struct ino *i);
+/* Call it before the heir of a retired inode is removed, or gets content that the retired inode does not get. */
+void torn_note_left_behind(const struct fs *fs, struct ino *retired);
+/* Returns whether an inode without a name may have content to which its mode and its owner never applied. */
+bool torn_has_doubtful_modes(const struct fs *fs, const struct ino *i);
 /* Returns whether a getattr has to fail with ESTALE, so that the kernel looks up the file that has the name of op->ino now. */
 bool torn_rejects_stat(const struct op *op);
 /* Returns a revision whose attributes fit the content of an inode that stays torn, or 0 if its own do. */

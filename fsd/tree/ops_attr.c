@@ -332,6 +332,7 @@ static void on_past_attributes(struct op *op, enum status st, struct slice respo
         op->ino->attributes_rev = torn_past_rev(op->ino);
         attr_take(op->fs, op->ino, txn_kv(r, 0), op->ino->attributes_rev);
     }
+    op->ino->has_doubtful_modes |= !r && op->ino->stays_torn;
     op->ino->stays_torn = false; /* an fstat(2) must not fail, not even after a compaction */
     on_found(op, op->ino);
 }

@@ -240,6 +240,17 @@ static bool waits_for_seat(struct op *op)
     return renewal == RENEWAL_WAITS;
 }
 
+/* Returns whether the kernel may have admitted the caller by the mode of another revision than the one whose content i has. */
+static bool may_expose_content(const struct op *op, const struct ino *i)
+{
+    return caller_needs_checks(op->req) && torn_has_doubtful_modes(op->fs, i);
+}
+
+static bool can_serve_value(const struct op *op, const struct ino *i)
+{
+    return i->value && !may_expose_content(op, i);
+}
+
 /* An open by name cannot follow a symbolic link that has replaced the file. A reader gets the old file; otherwise this returns false. */
 static bool avoid_link(struct op *op)
 {
@@ -247,7 +258,7 @@ static bool avoid_link(struct op *op)
 
     if (!o->seat || !attr_is_link(op->ino))
         return true;
-    if (opening_changes(o->fi.flags) || !o->seat->value || o->seat->stays_torn)
+    if (opening_changes(o->fi.flags) || !can_serve_value(op, o->seat) || o->seat->stays_torn)
         return false;
     op_set_ino(op, o->seat);
     return true;
@@ -322,6 +333,8 @@ static enum open_attempt classify_attempt(const struct op *op, bool writes)
 
     if (attempt == ATTEMPT_SAME_INODE && writes && caller_needs_current_modes(op))
         return ATTEMPT_UNKNOWN;
+    if (attempt == ATTEMPT_SAME_INODE && !i->removed && may_expose_content(op, i))
+        return ATTEMPT_UNKNOWN;
     if (attempt != ATTEMPT_UNKNOWN || writes)
         return attempt;
     if (!((const struct opening *)op->own)->may_be_retry)
@@ -340,12 +353,12 @@ static enum stale_action decide_stale(struct op *op, bool is_deleted)
     const struct opening *o = op->own;
     const struct ino *i = op->ino;
     int64_t now = loop_now_ns(op->fs->loop);
-    bool has_content = i->value || (i->file && i->file->own) || reopened_file(op);
+    bool has_content = can_serve_value(op, i) || (i->file && i->file->own) || reopened_file(op);
     struct stale_open c = {.attempt = classify_attempt(op, opening_changes(o->fi.flags)),
                            .is_deleted = is_deleted,
                            .writes = opening_changes(o->fi.flags),
                            .is_blind = opens_blindly(o->fi.flags),
-                           .has_content = is_deleted ? (o->seat ? o->seat : i)->value != NULL : has_content,
+                           .has_content = is_deleted ? can_serve_value(op, o->seat ? o->seat : i) : has_content,
                            .accepts_writers = i->file || (i->retired && !i->removed),
                            .needs_newest = i->retired && !i->removed && (!i->view->local || !ino_is_open(i))};
     enum stale_action action = estale_decide(&c);

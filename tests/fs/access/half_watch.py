@@ -11,7 +11,7 @@ class HalfWatch(Gateway):
     """Once `passes` is set, the watch delivers only the events of "content", of "attributes" or of "nothing", and no progress."""
 
     passes = None
-    has_passed = False
+    passed_events = 0
     _watch = None  # the ID of its HTTP/2 stream
 
     def _forward_responses(self, client, server, lock, lost):
@@ -28,7 +28,7 @@ class HalfWatch(Gateway):
                 if EVENTS in fields and self.passes == ("attributes" if WATCH_ID in fields else "content"):
                     with lock:
                         client.sendall(size.to_bytes(3, "big") + head[3:] + message)
-                    self.has_passed = True
+                    self.passed_events += len(fields[EVENTS])
 
     def _frames(self, sock):
         for head, payload in super()._frames(sock):

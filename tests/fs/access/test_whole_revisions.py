@@ -4,6 +4,8 @@
 import concurrent.futures
 import contextlib
 import os
+import subprocess
+import tempfile
 
 import pytest
 import raftctl
@@ -46,7 +48,7 @@ def test_half_a_revision_shows_no_secret(store, mount_on, publish, half, old, ne
         assert read(mount.at("app/f")) == old[0]
         proxy.passes = half
         publish(*new)
-        wait_until("one event has passed", lambda: proxy.has_passed)
+        wait_until("one event has passed", lambda: proxy.passed_events)
         mount.pending()  # its response follows the event
         mount.wait_idle(ignore=["watch", "delayed-invalidations"])
         with proxy.refusing("KV/Txn", UNKNOWN, "no") if fails_reads else contextlib.nullcontext():
@@ -64,7 +66,7 @@ def test_half_a_revision_shows_no_secret_offline(store, mount_on, publish, tmp_p
         assert read(mount.at("app/f")) == old[0]
         proxy.passes = half
         publish(*new)
-        wait_until("one event has passed", lambda: proxy.has_passed)
+        wait_until("one event has passed", lambda: proxy.passed_events)
         for _ in range(delay_seconds + 1):
             assert not os.path.exists(mount.linearizable("absent"))  # the store still responds
             clock.advance(1)
@@ -76,6 +78,45 @@ def test_half_a_revision_shows_no_secret_offline(store, mount_on, publish, tmp_p
             checking = pool.submit(check_whole, mount)
             wait_until("the calls return or time out", lambda: checking.done() or clock.advance(10))
             checking.result()
+
+
+@pytest.mark.parametrize(
+    ("opened_as", "then"),
+    [
+        ([], "remove"),
+        (["rb"], "overwrite"),
+        (["rb", "r+b"], "keep"),
+        (["rb", "r+b"], "overwrite"),
+        (["rb", "r+b"], "remove"),
+        (["rb", "r+b"], "read, remove"),
+    ],
+)
+def test_half_a_revision_shows_no_secret_in_a_bind_mount(store, mount_on, publish, keys, opened_as, then):
+    """The bind mount leads to an inode that has lost its name: by the removal, by the overwrite, or because a writer joined a reader."""
+    publish(*PUBLIC)
+    with HalfWatch(store.leader().client_port) as proxy, contextlib.ExitStack() as stack:
+        mount = mount_on(None, "allow_other", source=proxy.url)
+        mount.wait_idle()
+        target = stack.enter_context(tempfile.NamedTemporaryFile()).name
+        subprocess.run(["mount", "--bind", mount.at("app/f"), target], check=True)
+        stack.callback(subprocess.run, ["umount", target], check=False)
+        assert run_as_user(mount, f"cat {target}") == PUBLIC[0].decode()
+        for mode in opened_as:
+            stack.enter_context(open(mount.at("app/f"), mode))
+        proxy.passes = "content"
+        publish(PUBLIC[0] + SECRET[0], SECRET[1])
+        wait_until("one event has passed", lambda: proxy.passed_events)
+        if "read" in then:
+            wait_until("the mount has the secret", lambda: read(mount.at("app/f")).endswith(SECRET[0]))
+        if "remove" in then:
+            keys.delete(b"app/f")
+        if then == "overwrite":
+            keys.put(b"app/f", b"other")
+        wait_until("the events of the content have passed", lambda: proxy.passed_events == (1 if then == "keep" else 2))
+        mount.pending()  # its response follows the events
+        mount.wait_idle(ignore=["watch", "delayed-invalidations"])
+        with proxy.refusing("KV/Txn", UNKNOWN, "no"):
+            assert "secret" not in run_as_user(mount, f"cat {target}; cat {target}")
 
 
 def test_a_linearizable_read_shows_no_secret_in_the_plain_tree(store, mount_on, publish):
