@@ -335,7 +335,7 @@ void attr_inherit(struct ino *heir, const struct ino *i)
     heir->attributes_due_rev = i->attributes_due_rev;
     heir->content_due_rev = i->content_due_rev;
     heir->attributes_known = i->attributes_known;
-    heir->has_doubtful_modes = false;
+    heir->stays_torn = heir->has_doubtful_modes = false;
 }
 
 /* Copies the attributes to the retired inodes of the same file (sharing.h) whose content is of min_rev or later. */

@@ -55,8 +55,7 @@ void torn_note_removal(const struct fs *fs, struct ino *i)
         i->stays_torn = true;
 }
 
-/* Returns whether a retired inode has the newest content, but perhaps not its mode and its owner. */
-static bool shares_torn_content(const struct fs *fs, const struct ino *i)
+bool torn_is_with_heir(const struct fs *fs, const struct ino *i)
 {
     if (!i->heir || i->mod_rev < i->heir->mod_rev)
         return false;
@@ -65,20 +64,23 @@ static bool shares_torn_content(const struct fs *fs, const struct ino *i)
 
 void torn_note_left_behind(const struct fs *fs, struct ino *retired)
 {
-    retired->has_doubtful_modes |= shares_torn_content(fs, retired);
+    if (retired->attributes_rev < retired->mod_rev && torn_is_with_heir(fs, retired))
+        retired->stays_torn = true;
 }
 
 bool torn_has_doubtful_modes(const struct fs *fs, const struct ino *i)
 {
     if (i->stays_torn && torn_past_rev(i))
         return true;
-    return i->has_doubtful_modes || shares_torn_content(fs, i);
+    return i->has_doubtful_modes || torn_is_with_heir(fs, i);
 }
 
 /* The kernel does not retry an fstat(2), and the retry through a bind mount reaches the same inode. */
 bool torn_rejects_stat(const struct op *op)
 {
-    return op->ino->stays_torn && !ino_is_open(op->ino) && !open_retries_is_recent(&op->fs->ops->retries, op_pid(op), op->begun_ns);
+    if (!op->ino->stays_torn || op->ino->retired)
+        return false;
+    return !ino_is_open(op->ino) && !open_retries_is_recent(&op->fs->ops->retries, op_pid(op), op->begun_ns);
 }
 
 int64_t torn_past_rev(const struct ino *i)

@@ -53,7 +53,7 @@ struct ino {
     uint64_t parent_id; /* a file: the directory in which the kernel has last got its name */
     bool removed;      /* the name is gone */
     int64_t unnamed_ns; /* when it was retired, or removed without that */
-    bool stays_torn;   /* it was torn when it lost its name, so no event will repair it (fsd/cache/torn.h) */
+    bool stays_torn;   /* it was torn when it lost its name or stopped following, so no event will repair it (fsd/cache/torn.h) */
     bool has_doubtful_modes; /* it has no name, and raftfs has given up on learning the mode and the owner of its content */
     struct file *file; /* that it stands for, once a handle has opened it for writing (fsd/cache/open_files.h); counted */
     /* a file's state; of a directory mod_rev and mod_time_ns: when an entry last came or went */

@@ -287,12 +287,16 @@ static void ask_attr(struct op *op)
     op_call(op, PATH_TXN, true, on_attr);
 }
 
-/* Returns whether a retired inode may lack appended data that no event will bring. Without the store, a plain one keeps what it has. */
+/* Returns whether a retired inode may lack appended data, or the attributes of that data. Without the store, a plain one keeps what it has. */
 static bool may_lag(const struct fs *fs, const struct ino *i)
 {
     if (!i->heir || !i->follows || (i->is_private && !ino_is_open(i)))
         return false;
-    return !i->view->local || ((!i->heir->known || i->heir->mod_rev != i->mod_rev) && grpc_channel_is_connected(fs->channel));
+    if (!i->view->local)
+        return true;
+    if (!grpc_channel_is_connected(fs->channel))
+        return false;
+    return !i->heir->known || i->heir->mod_rev != i->mod_rev || torn_is_with_heir(fs, i);
 }
 
 /* A retired file stays what its readers opened; one that is only here, or gone, is what we say. */

@@ -29,7 +29,7 @@ static void take_revision(struct fs *fs, struct ino *outdated, const struct ino 
     if (!attr_has_same_modes(&outdated->attributes, &current->attributes))
         outdated->modes_changed_ns = loop_now_ns(fs->loop);
     attr_inherit(outdated, current);
-    outdated->known = outdated->stays_torn = false;
+    outdated->known = false;
     outdated->page_rev = 0;
     outdated->grown = 0; /* the open drops the pages */
     tell_attr_now(&fs->teller, outdated);

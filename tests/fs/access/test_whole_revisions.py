@@ -15,6 +15,7 @@ from conftest import read, wait_until
 from gateway import Gateway
 
 PUBLIC, SECRET = (b"for everybody", 0o664), (b"secret", 0o600)
+APPENDED = (PUBLIC[0] + SECRET[0], SECRET[1])
 UNKNOWN = 2  # a gRPC code
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
@@ -80,19 +81,13 @@ def test_half_a_revision_shows_no_secret_offline(store, mount_on, publish, tmp_p
             checking.result()
 
 
-@pytest.mark.parametrize(
-    ("opened_as", "then"),
-    [
-        ([], "remove"),
-        (["rb"], "overwrite"),
-        (["rb", "r+b"], "keep"),
-        (["rb", "r+b"], "overwrite"),
-        (["rb", "r+b"], "remove"),
-        (["rb", "r+b"], "read, remove"),
-    ],
-)
-def test_half_a_revision_shows_no_secret_in_a_bind_mount(store, mount_on, publish, keys, opened_as, then):
-    """The bind mount leads to an inode that has lost its name: by the removal, by the overwrite, or because a writer joined a reader."""
+@pytest.fixture(params=["remove", "rb overwrite", "rb r+b", "rb r+b overwrite", "rb r+b remove", "rb r+b read remove"])
+def unnamed(request, store, mount_on, publish, keys):
+    """Yields the mount, its proxy, and a bind mount of a file. A secret was appended to the file, and the event of its mode is missing.
+
+    The inode has lost its name: by a removal, by an overwrite beside a reader (rb), or because a writer (r+b) has joined that reader.
+    """
+    steps = request.param.split()
     publish(*PUBLIC)
     with HalfWatch(store.leader().client_port) as proxy, contextlib.ExitStack() as stack:
         mount = mount_on(None, "allow_other", source=proxy.url)
@@ -101,22 +96,35 @@ def test_half_a_revision_shows_no_secret_in_a_bind_mount(store, mount_on, publis
         subprocess.run(["mount", "--bind", mount.at("app/f"), target], check=True)
         stack.callback(subprocess.run, ["umount", target], check=False)
         assert run_as_user(mount, f"cat {target}") == PUBLIC[0].decode()
-        for mode in opened_as:
-            stack.enter_context(open(mount.at("app/f"), mode))
+        for mode in "rb", "r+b":
+            if mode in steps:
+                stack.enter_context(open(mount.at("app/f"), mode))
         proxy.passes = "content"
-        publish(PUBLIC[0] + SECRET[0], SECRET[1])
+        publish(*APPENDED)
         wait_until("one event has passed", lambda: proxy.passed_events)
-        if "read" in then:
-            wait_until("the mount has the secret", lambda: read(mount.at("app/f")).endswith(SECRET[0]))
-        if "remove" in then:
+        if "read" in steps:
+            wait_until("the mount has the secret", lambda: read(mount.at("app/f")) == APPENDED[0])
+        if "remove" in steps:
             keys.delete(b"app/f")
-        if then == "overwrite":
+        if "overwrite" in steps:
             keys.put(b"app/f", b"other")
-        wait_until("the events of the content have passed", lambda: proxy.passed_events == (1 if then == "keep" else 2))
+        if "remove" in steps or "overwrite" in steps:
+            wait_until("the second event has passed", lambda: proxy.passed_events >= 2)
         mount.pending()  # its response follows the events
         mount.wait_idle(ignore=["watch", "delayed-invalidations"])
-        with proxy.refusing("KV/Txn", UNKNOWN, "no"):
-            assert "secret" not in run_as_user(mount, f"cat {target}; cat {target}")
+        yield mount, proxy, target
+
+
+def test_half_a_revision_shows_no_secret_in_a_bind_mount(unnamed):
+    mount, proxy, target = unnamed
+    with proxy.refusing("KV/Txn", UNKNOWN, "no"):
+        assert "secret" not in run_as_user(mount, f"cat {target}; cat {target}")
+
+
+def test_a_bind_mount_has_the_size_and_the_mode_of_one_revision(unnamed):
+    _, _, target = unnamed
+    found = os.stat(target)
+    assert (found.st_size, found.st_mode & 0o777) in [(len(content), mode) for content, mode in (PUBLIC, APPENDED)]
 
 
 def test_a_linearizable_read_shows_no_secret_in_the_plain_tree(store, mount_on, publish):
