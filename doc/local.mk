@@ -62,6 +62,7 @@ EXTRA_DIST += doc/images/web-ui.png
 EXTRA_DIST += doc/reference/events.md
 EXTRA_DIST += doc/reference/glossary.md
 EXTRA_DIST += doc/reference/http.md
+EXTRA_DIST += doc/reference/known-faults.md
 EXTRA_DIST += doc/reference/limits.md
 EXTRA_DIST += doc/reference/metrics.md
 EXTRA_DIST += doc/reference/platforms.md
