@@ -211,6 +211,10 @@ void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue 
         set_dir_time_from_first_key(fs, dir, first);
     if (rev < dir->attributes_rev)
         return;
+    if (!first && attr_belong(dir) && !fs_is_top(fs, dir)) { /* a removed directory keeps its last mode, but no successor may get it */
+        dir->attributes_known = false;
+        return;
+    }
     dir->create_rev = first && is_marker_of(first, dir) ? first->create_revision : 0;
     dir->create_time_ns = first ? attr_creation_ns(fs, first) : 0;
     take_from_response(fs, dir, kv, rev);
@@ -317,12 +321,19 @@ void attr_on_entry(struct fs *fs, const Mvccpb__KeyValue *file)
     tell_attr(&fs->teller, dir);
 }
 
-/* Attributes of an earlier marker no longer apply. Those of the new marker arrive in their own event. */
+/* The event does not say whether the directory still exists, or with which mode. So stored attributes stay until the store is asked. */
 void attr_on_marker(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *marker, bool gone)
 {
+    int64_t create_rev = gone ? 0 : marker->create_revision;
+
     if (marker->mod_revision <= dir->attributes_rev)
         return;
-    dir->create_rev = gone ? 0 : marker->create_revision;
+    if (attr_belong(dir) && create_rev != dir->create_rev) {
+        dir->attributes_known = false;
+        dir->attributes_rev = marker->mod_revision;
+    } else {
+        dir->create_rev = create_rev;
+    }
     if (dir->attributes.bytes)
         tell_attr(&fs->teller, dir);
 }
