@@ -196,6 +196,11 @@ bool attr_is_other_directory(const struct fs *fs, const struct ino *dir, const M
     return view_is_writable(dir->view) && !fs_is_top(fs, dir) && dir_identity_differs(&dir->identity, &now);
 }
 
+static bool has_stored_attributes(const struct ino *dir)
+{
+    return dir->attributes.bytes && attr_belong(dir);
+}
+
 void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *kv,
                          const Mvccpb__KeyValue *stamp, int64_t rev)
 {
@@ -211,8 +216,8 @@ void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue 
         set_dir_time_from_first_key(fs, dir, first);
     if (rev < dir->attributes_rev)
         return;
-    if (!first && attr_belong(dir) && !fs_is_top(fs, dir)) { /* a removed directory keeps its last mode, but no successor may get it */
-        dir->attributes_known = false;
+    if (!first && has_stored_attributes(dir) && !fs_is_top(fs, dir)) {
+        dir->attributes_known = false; /* a removed directory keeps its last mode, but no successor may get it */
         return;
     }
     dir->create_rev = first && is_marker_of(first, dir) ? first->create_revision : 0;
@@ -328,7 +333,7 @@ void attr_on_marker(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *mark
 
     if (marker->mod_revision <= dir->attributes_rev)
         return;
-    if (attr_belong(dir) && create_rev != dir->create_rev) {
+    if (has_stored_attributes(dir) && create_rev != dir->create_rev) {
         dir->attributes_known = false;
         dir->attributes_rev = marker->mod_revision;
     } else {
