@@ -8,10 +8,11 @@ bool page_reads_admit(struct page_reads *p, const struct page_read_case *c)
     bool repeats = c->offset >= p->refused_from && c->offset < p->refused_to;
     bool is_other_thread = p->refusals && c->pid != p->refused_pid;
     bool is_fault = (repeats && p->refusals >= SPLICE_REQUESTS) || is_other_thread;
+    bool may_have_copied = p->is_trusted || p->has_shared_pages;
 
     if (c->is_stream)
         return false;
-    if (p->is_trusted || c->is_exact || is_fault) {
+    if (may_have_copied || c->is_exact || is_fault) {
         p->is_trusted = true; /* a refusal in the middle of a file would make some programs fail */
         return true;
     }

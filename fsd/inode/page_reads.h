@@ -44,6 +44,7 @@ struct page_reads {
     int64_t starting_until_ns; /* see page_cache_blocked_until(); 0: it has got going, or its open is still blocked */
     bool is_blocked;           /* its open waits for other handles */
     bool has_read_pages;       /* of a pinned inode (fsd/tree/watched_file.h) */
+    bool has_shared_pages;     /* another handle has filled pages since its open, so a splice may be in the middle of the file */
     bool has_looked_up;        /* its thread has looked the name up since the open, so a getattr may be for the name */
     uint64_t later_op;         /* the lowest number of an op that began after the reply to its open; 0: there is no reply yet */
     uint64_t invalidations;    /* tell_count() of its inode at the open */

@@ -327,6 +327,18 @@ static void note_pages(const struct fh *owner, uint64_t end)
         i->kernel_size.most = size_of(owner);
 }
 
+/* The other cached readers can splice these pages without a request, and cannot fall back to read(2) afterwards. */
+static void share_pages(const struct ino *i)
+{
+    struct fh *fh;
+
+    if (i->is_shrinking)
+        return;
+    TAILQ_FOREACH (fh, &i->readers, link)
+        if (fh->cached && fh->pages.later_op)
+            fh->pages.has_shared_pages = true;
+}
+
 /*
  * An append through this inode raises the kernel's size as soon as it returns, which would turn the last page's padding into data.
  * Returns the content that the append in flight produces, or NULL. The kernel's size hides the new bytes until then.
@@ -371,6 +383,7 @@ bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t siz
     note_pages(fh_of(&owner), c.offset + c.bytes);
     if (c.offset + c.bytes > size_of(fh_of(&owner)) || fh->ino->kernel_size.most <= size_of(fh_of(&owner)))
         end_shrinking(fs, fh->ino);
+    share_pages(fh->ino);
     content = fh->ino->pin ? fh->ino->pin->value : coming_content(fh_of(&owner));
     if (!content) {
         fh->ops->read(req, &owner, size, off);

@@ -222,3 +222,26 @@ def test_a_late_open_reads_no_link_as_a_file(raftfs, store, prefix, there, tmp_p
             sh("ln -s target new; mv new f", cwd=there.path)
             mount.wait_idle()
             assert read(f"/proc/self/fd/{name}") == b"old"
+
+
+def test_a_splice_goes_on_after_the_pages_of_another_reader(store, mount_on, keys, tmp_path):
+    mount = mount_on(store.leader())
+
+    def put(value):
+        keys.put(b"f", value)
+        mount.wait_idle(ignore=["delayed-invalidations"])
+
+    put(b"a much longer first version")
+    assert read(mount.at("f")) == b"a much longer first version"
+    put(b"one")
+    with contextlib.ExitStack() as stack:
+        copy = stack.enter_context(open(tmp_path / "copy", "wb")).fileno()
+        other, fd = (os.open(mount.at("f"), os.O_RDONLY) for _ in range(2))  # open() would call fstat(2)
+        stack.callback(os.close, other)
+        stack.callback(os.close, fd)
+        assert os.read(other, 100) == b"one"
+        assert os.sendfile(copy, fd, None, 100) == 3
+        put(b"one two")
+        sh("stat f", cwd=mount.path)  # another process makes the kernel raise the size
+        os.sendfile(copy, fd, None, 100)
+    assert read(tmp_path / "copy") == b"one two"
