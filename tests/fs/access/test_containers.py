@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Changes of content and modes, as a container sees them: through a bind mount of one file, or from another PID namespace."""
 
-import contextlib
 import os
 import subprocess
 
 import mounts
 import pytest
 from access.local_users import GROUP, USER, run_as_user
+from bind_mounts import bind_mount
 from conftest import PATIENT, sh, write
 
 SOON = ["delayed-invalidations"]
@@ -24,17 +24,12 @@ def apart(raftfs, store, prefix, tmp_path):
         yield mount
 
 
-@contextlib.contextmanager
 def bound(mount, name):
-    """Yields the path of a bind mount of that file."""
+    """Returns a context that yields the path of a bind mount of that file."""
     target = mount.at("bound")
     write(target, b"")
     mount.wait_idle(ignore=SOON)
-    subprocess.run(["mount", "--bind", mount.at(name), target], check=True)
-    try:
-        yield target
-    finally:
-        subprocess.run(["umount", target], check=False)
+    return bind_mount(mount.at(name), target)
 
 
 @pytest.mark.parametrize(("change", "content"), [("chmod 640 f", "1"), ("chmod 640 f; printf 2 > f", "2")], ids=["mode", "both"])

@@ -4,13 +4,13 @@
 import concurrent.futures
 import contextlib
 import os
-import subprocess
 import tempfile
 
 import pytest
 import raftctl
 from access.half_watch import HalfWatch
 from access.local_users import run_as_user
+from bind_mounts import bind_mount
 from conftest import read, wait_until
 from gateway import Gateway
 
@@ -81,6 +81,13 @@ def test_half_a_revision_shows_no_secret_offline(store, mount_on, publish, tmp_p
             checking.result()
 
 
+@contextlib.contextmanager
+def bound_public_file(mount):
+    with tempfile.NamedTemporaryFile() as covered, bind_mount(mount.at("app/f"), covered.name) as target:
+        assert run_as_user(mount, f"cat {target}") == PUBLIC[0].decode()
+        yield target
+
+
 @pytest.fixture(params=["remove", "rb overwrite", "rb r+b", "rb r+b overwrite", "rb r+b remove", "rb r+b read remove"])
 def unnamed(request, store, mount_on, publish, keys):
     """Yields the mount, its proxy, and a bind mount of a file. A secret was appended to the file, and the event of its mode is missing.
@@ -92,10 +99,7 @@ def unnamed(request, store, mount_on, publish, keys):
     with HalfWatch(store.leader().client_port) as proxy, contextlib.ExitStack() as stack:
         mount = mount_on(None, "allow_other", source=proxy.url)
         mount.wait_idle()
-        target = stack.enter_context(tempfile.NamedTemporaryFile()).name
-        subprocess.run(["mount", "--bind", mount.at("app/f"), target], check=True)
-        stack.callback(subprocess.run, ["umount", target], check=False)
-        assert run_as_user(mount, f"cat {target}") == PUBLIC[0].decode()
+        target = stack.enter_context(bound_public_file(mount))
         for mode in "rb", "r+b":
             if mode in steps:
                 stack.enter_context(open(mount.at("app/f"), mode))

@@ -8,6 +8,7 @@ import subprocess
 
 import pytest
 import servers
+from bind_mounts import bind_mount
 from conftest import Keys, read, sh, wait_until, write
 
 KERNEL = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
@@ -68,15 +69,6 @@ def test_what_is_gone_is_forgotten(site):
     site.wait_for_inodes(before)
 
 
-@contextlib.contextmanager
-def bound(source, target):
-    subprocess.run(["mount", "--bind", source, target], check=True)
-    try:
-        yield
-    finally:
-        subprocess.run(["umount", target], check=False)
-
-
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, for a bind mount")
 def test_names_that_exist_keep_their_processes_and_mounts(site, tmp_path):
     here = site.here
@@ -87,7 +79,7 @@ def test_names_that_exist_keep_their_processes_and_mounts(site, tmp_path):
     places = ["implicit", ".linearizable/d", ".watch/d", ".leases/lasting/keys/d", f".revisions/{revision}/d", f".watch/%since/{revision}"]
     with contextlib.ExitStack() as stack:
         inside = {place: stack.enter_context(subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=here.at(place))) for place in places}
-        stack.enter_context(bound(tmp_path / "cover", here.at("d/stays")))
+        stack.enter_context(bind_mount(tmp_path / "cover", here.at("d/stays")))
         site.keys.delete(b"implicit/a")
         if KERNEL >= (6, 2):  # an older kernel may be unable to expire a name, so the event itself detaches the mount
             sh("rm d/stays; echo 2 > d/stays", cwd=site.there.path)
