@@ -22,7 +22,7 @@ void torn_note_event(struct fs *fs, const struct ino *i, int64_t rev);
 void torn_note_removal(const struct fs *fs, struct ino *i);
 /* Returns whether a retired inode has the newest content, but perhaps not the mode and the owner of that content. */
 bool torn_is_with_heir(const struct fs *fs, const struct ino *i);
-/* Call it before the heir of a retired inode is removed, or gets content that the retired inode does not get. */
+/* Call it before a retired inode leaves its heir, or the heir gets content that the retired inode does not get. */
 void torn_note_left_behind(const struct fs *fs, struct ino *retired);
 /* Returns whether an inode without a name may have content to which its mode and its owner never applied. */
 bool torn_has_doubtful_modes(const struct fs *fs, const struct ino *i);

@@ -181,8 +181,10 @@ void fh_close(struct fs *fs, struct fh *fh)
     if (i->pin)
         sized_replies_resume(fs);
     watched_file_close(fs, i);
-    if (TAILQ_EMPTY(&i->readers))
+    if (TAILQ_EMPTY(&i->readers)) {
+        torn_note_left_behind(fs, i);
         ino_leave_heir(&fs->table, i);
+    }
     blob_unref(fh->value);
     fh->ops->close(fh);
     if (fh->drop_locks)
@@ -240,10 +242,16 @@ static bool waits_for_seat(struct op *op)
     return renewal == RENEWAL_WAITS;
 }
 
-/* Returns whether the kernel may have admitted the caller by the mode of another revision than the one whose content i has. */
+/* The writers of a file without a name share one copy. It can be newer than the mode of a retired inode, and no heir is left to check. */
+static bool shows_copy_of_writers(const struct ino *i)
+{
+    return i->retired && i->file && !file_has_name(i->file) && file_differs(i->file);
+}
+
+/* Returns whether the kernel may have admitted the caller by the mode of another revision than the one whose content i shows. */
 static bool may_expose_content(const struct op *op, const struct ino *i)
 {
-    return caller_needs_checks(op->req) && torn_has_doubtful_modes(op->fs, i);
+    return caller_needs_checks(op->req) && (torn_has_doubtful_modes(op->fs, i) || shows_copy_of_writers(i));
 }
 
 static bool can_serve_value(const struct op *op, const struct ino *i)
@@ -353,7 +361,8 @@ static enum stale_action decide_stale(struct op *op, bool is_deleted)
     const struct opening *o = op->own;
     const struct ino *i = op->ino;
     int64_t now = loop_now_ns(op->fs->loop);
-    bool has_content = can_serve_value(op, i) || (i->file && i->file->own) || reopened_file(op);
+    bool has_copy = i->file && i->file->own && !may_expose_content(op, i);
+    bool has_content = can_serve_value(op, i) || has_copy || reopened_file(op);
     struct stale_open c = {.attempt = classify_attempt(op, opening_changes(o->fi.flags)),
                            .is_deleted = is_deleted,
                            .writes = opening_changes(o->fi.flags),

@@ -131,6 +131,43 @@ def test_a_bind_mount_has_the_size_and_the_mode_of_one_revision(unnamed):
     assert (found.st_size, found.st_mode & 0o777) in [(len(content), mode) for content, mode in (PUBLIC, APPENDED)]
 
 
+def test_a_local_removal_shows_no_secret_that_a_writer_has_merged(store, mount_on, publish):
+    publish(*PUBLIC)
+    with HalfWatch(store.leader().client_port) as proxy:
+        mount = mount_on(None, "allow_other", source=proxy.url)
+        mount.wait_idle()
+        with bound_public_file(mount) as target, open(mount.at("app/f"), "ab", buffering=0) as writer:
+            proxy.passes = "content"
+            publish(*APPENDED)
+            wait_until("one event has passed", lambda: proxy.passed_events)
+            writer.write(b"more")
+            os.unlink(mount.at("app/f"))
+            assert "secret" not in run_as_user(mount, f"cat {target}; cat {target}")
+
+
+@pytest.mark.parametrize("closes_reader", [False, True])
+@pytest.mark.parametrize("has_bound_writer", [False, True])
+@pytest.mark.parametrize("new", [SECRET, APPENDED], ids=["overwritten", "appended"])
+def test_a_local_removal_shows_no_secret_on_a_retired_inode(store, mount_on, publish, new, has_bound_writer, closes_reader):
+    """The first writer retires the reader's inode, which the bind mount keeps. No event is late."""
+    publish(*PUBLIC)
+    mount = mount_on(store.leader(), "allow_other")
+    mount.wait_idle()
+    with bound_public_file(mount) as target, contextlib.ExitStack() as stack:
+        reader = stack.enter_context(open(mount.at("app/f"), "rb"))
+        stack.enter_context(open(mount.at("app/f"), "r+b"))
+        if has_bound_writer:
+            stack.enter_context(open(target, "r+b"))
+        publish(*new)
+        mount.wait_idle(ignore=["delayed-invalidations"])
+        stack.enter_context(open(mount.at("app/f"), "r+b"))
+        if closes_reader:
+            reader.close()
+            mount.wait_idle(ignore=["delayed-invalidations"])
+        os.unlink(mount.at("app/f"))
+        assert "secret" not in run_as_user(mount, f"cat {target}; cat {target}")
+
+
 def test_a_linearizable_read_shows_no_secret_in_the_plain_tree(store, mount_on, publish):
     publish(*PUBLIC)
     with HalfWatch(store.leader().client_port) as proxy:
