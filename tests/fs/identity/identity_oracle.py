@@ -125,6 +125,13 @@ def are_sharing(a, b):
     return a.machine is b.machine and os.path.sameopenfile(a.local, b.local)
 
 
+def removes_file(call, places, arguments):
+    """Returns whether a successful call removes or replaces what has the name of its last place."""
+    if call is calls.rename:
+        return calls.RENAME_EXCHANGE not in arguments and places[0].path != places[1].path
+    return call is calls.unlink
+
+
 def content_after(content, flags, call, arguments):
     with open(os.memfd_create("content"), "wb", buffering=0) as file:
         file.write(content)
@@ -314,8 +321,16 @@ class Oracle:
         if call in (calls.unlink, calls.rename):
             for handle in self.handles:
                 handle.may_be_unlinked_here |= handle.machine is machine and places[-1].path in (handle.name, handle.path)
+        if removes_file(call, places, arguments):
+            self._remove_overtaken_creations(machine, places[-1].path)
         if places[0].view == LEASES:
             self.leases[machine, user].add(os.stat(self._local(places[0]).path, dir_fd=self._local(places[0]).dir_fd).st_ino)
+
+    def _remove_overtaken_creations(self, machine, path):
+        """On a local file system, these descriptors would have the file that was just removed. So their writes must not reach the name."""
+        for handle in self.handles:
+            if (handle.machine, handle.deferred, handle.path) == (machine, CREATION, path) and handle.is_overtaken:
+                handle.deferred, handle.replaces, handle.is_overtaken, handle.is_fresh = None, False, False, False
 
     def _is_lost_directory_error(self, error):
         return LOST_DIRECTORY_FAILS.accepts(error in ("ESTALE", "ENOENT")) or LOST_DIRECTORY_DENIES.accepts(error in DENIALS)
