@@ -19,9 +19,11 @@
 
 static struct entry *find_signature(const struct tree *t)
 {
-    for (struct entry *e = t->list; e < t->list + t->count; e++)
+    for (size_t i = 0; i < t->count; i++) {
+        struct entry *e = &t->list[i];
         if (e->key.len == t->prefix.len + strlen(SIGNATURE_NAME) && signature_is_key(e->key))
             return e;
+    }
     return NULL;
 }
 
@@ -64,8 +66,10 @@ static mode_t choose_signature_mode(const struct tree *t)
 {
     mode_t mode = entry_default_mode(false);
 
-    for (const struct entry *e = t->list; e < t->list + t->count; e++)
+    for (size_t i = 0; i < t->count; i++) {
+        const struct entry *e = &t->list[i];
         mode &= allowed_signature_bits(e->mode) & allowed_signature_bits(e->directory_mode ? e->directory_mode : e->mode);
+    }
     return mode;
 }
 

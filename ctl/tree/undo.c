@@ -486,7 +486,8 @@ static void predict_key(struct undo *u, struct slice key, bool is_changed, bool 
 void undo_predict_now(struct undo *u)
 {
     u->rev = u->before->rev + 1;
-    for (const struct undo_file *f = u->list; f < u->list + u->count; f++) {
+    for (size_t i = 0; i < u->count; i++) {
+        const struct undo_file *f = &u->list[i];
         predict_key(u, f->key, f->is_changed, f->is_removed);
         predict_key(u, f->attributes, f->are_attributes_changed, f->are_attributes_removed);
     }

@@ -155,7 +155,8 @@ static enum status check_at(struct publication *p, struct client *c, int64_t rev
     key_set_init(&values);
     keys.rev = rev;
     RETURN_IF_ERROR(read_files(p, c, &keys, &values, ret_error));
-    for (struct published_file *f = p->files; f < p->files + p->count; f++) {
+    for (size_t i = 0; i < p->count; i++) {
+        struct published_file *f = &p->files[i];
         const Mvccpb__KeyValue *kv = key_set_find(&keys, f->written_key), *rewritten = key_set_find(&values, f->written_key);
         f->is_live = f->is_removed ? !kv : kv && (!rewritten || (f->has_value && slice_equal(value_of(rewritten), f->value)));
         f->is_live &= !is_reverted(reverts, f->key);

@@ -86,9 +86,11 @@ static bool fits_in_place(struct mirror *m, const struct manifest *last)
             return false;
     }
     root_fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
-    for (const struct local_change *c = last->changes; c < last->changes + last->change_count; c++)
+    for (size_t i = 0; i < last->change_count; i++) {
+        const struct local_change *c = &last->changes[i];
         if (c->kind == CHANGE_REMOVE && !manifest_find(last, c->path) && has_path(root_fd, c->path))
             return false;
+    }
     return true;
 }
 

@@ -369,7 +369,8 @@ static void plan_originals(struct mirror *m, struct manifest *plan)
     CLEANUP(buf_fini) struct buf name = {0}, sibling = {0};
     size_t count = 0;
 
-    for (struct local_change *c = plan->changes; c < plan->changes + plan->change_count; c++) {
+    for (size_t i = 0; i < plan->change_count; i++) {
+        struct local_change *c = &plan->changes[i];
         struct manifest_entry *e = c->is_foreign ? manifest_find(plan, c->path) : NULL;
         if (e) {
             name_original(m, c->path, &name);
