@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/cache/open_files.h"
 
+#include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
+#include "fsd/cache/torn.h"
 
 static int64_t known_rev_of(const struct ino *i)
 {
@@ -112,6 +114,62 @@ static bool is_overtaken_creation(const struct file *f)
     return !TAILQ_EMPTY(&f->handles);
 }
 
+static struct copy_modes modes_of(const struct fs *fs, const struct ino *i)
+{
+    struct stat attr;
+
+    attr_fill_owner(fs, i, attr_belong(i) ? &i->attributes : NULL, &attr);
+    return (struct copy_modes){attr.st_mode, attr.st_uid, attr.st_gid};
+}
+
+/* Returns whether the inode got its attributes after the handle's content had been overwritten. */
+static bool has_overwritten_content(const struct fh *fh, const struct ino *i)
+{
+    if (fh->rev >= i->mod_rev || fh->rev >= i->attributes.rev)
+        return false;
+    return !slice_has_prefix(blob_slice(i->value), blob_slice(fh->value));
+}
+
+/* Call it after the file has been marked as removed, while its inodes still have the name. */
+static void note_last_modes(struct fs *fs, struct file *f, struct slice key)
+{
+    const struct ino *newest = NULL;
+    const struct fh *fh;
+
+    for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
+        const struct ino *i = ino_find(&fs->table, view, INO_FILE, key);
+        if (i && (!newest || known_rev_of(i) > known_rev_of(newest)))
+            newest = i;
+    }
+    if (!newest)
+        return;
+    if (newest->attributes_rev && !torn_is(fs, newest))
+        f->own_modes = modes_of(fs, newest);
+    TAILQ_FOREACH (fh, &f->handles, link)
+        if (fh->value == f->own && has_overwritten_content(fh, newest))
+            f->own_modes = (struct copy_modes){S_IFREG | S_IRUSR | S_IWUSR, fh->uid, fh->gid};
+}
+
+void open_file_note_modes(const struct fs *fs, const struct ino *i)
+{
+    i->file->own_modes = modes_of(fs, i);
+}
+
+bool open_file_may_expose_copy(const struct fs *fs, const struct ino *i, uid_t user)
+{
+    const struct file *f = i->file;
+    struct copy_modes shown;
+
+    if (!f || file_has_name(f) || !file_differs(f))
+        return false;
+    if (!f->own_modes.mode)
+        return i->retired;
+    if (user == f->own_modes.uid)
+        return false;
+    shown = modes_of(fs, i);
+    return shown.mode != f->own_modes.mode || shown.uid != f->own_modes.uid || shown.gid != f->own_modes.gid;
+}
+
 void open_file_remove(struct fs *fs, struct file *f, struct slice key)
 {
     struct file_table *t = &fs->table.files;
@@ -121,8 +179,10 @@ void open_file_remove(struct fs *fs, struct file *f, struct slice key)
         if (is_overtaken_creation(other) && slice_equal(file_key(other), key))
             file_mark_removed(t, other);
     f = f ? f : file_find(t, key);
-    if (f)
+    if (f) {
         file_mark_removed(t, f);
+        note_last_modes(fs, f, key);
+    }
     /* The descriptors of an inode can still change it in memory. */
     for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
         struct ino *i = ino_find(&fs->table, view, INO_FILE, key);

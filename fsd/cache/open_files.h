@@ -20,5 +20,9 @@ void open_file_observe(struct fs *fs, struct slice key, struct file_identity ide
 void open_file_lose(struct fs *fs, struct file *f);
 /* Applies this mount's own removal or replacement of the key's file. f is that file as of the start of the call, or NULL. */
 void open_file_remove(struct fs *fs, struct file *f, struct slice key);
+/* Call it after the mode or the owner of a removed file's inode has changed in memory. */
+void open_file_note_modes(const struct fs *fs, const struct ino *i);
+/* Returns whether the inode shows the copy of a file without a name, and its modes may admit a user whom those of the copy do not. */
+bool open_file_may_expose_copy(const struct fs *fs, const struct ino *i, uid_t user);
 
 #endif

@@ -45,6 +45,13 @@ enum file_state {
     FILE_LOST     /* another client has removed, moved or replaced it, or has taken the name of a pending one */
 };
 
+/* The mode and the owner that apply to the copy of a removed file. Each of its inodes has its own, which can be those of other content. */
+struct copy_modes {
+    mode_t mode; /* 0: unknown */
+    uid_t uid;
+    gid_t gid;
+};
+
 struct fh;
 TAILQ_HEAD(fh_list, fh);
 
@@ -69,6 +76,7 @@ struct file {
     int64_t rev_at_mtime;                 /* the file's revision when held_change got its mtime, which a later write supersedes */
     struct blob *coming;                  /* the content that the commit in flight writes */
     struct blob *own;                     /* of a removed file: what its handles share; NULL: what they opened */
+    struct copy_modes own_modes;
 
     UT_hash_handle by_key;
     LIST_ENTRY(file) link;

@@ -242,16 +242,12 @@ static bool waits_for_seat(struct op *op)
     return renewal == RENEWAL_WAITS;
 }
 
-/* The writers of a file without a name share one copy. It can be newer than the mode of a retired inode, and no heir is left to check. */
-static bool shows_copy_of_writers(const struct ino *i)
-{
-    return i->retired && i->file && !file_has_name(i->file) && file_differs(i->file);
-}
-
 /* Returns whether the kernel may have admitted the caller by the mode of another revision than the one whose content i shows. */
 static bool may_expose_content(const struct op *op, const struct ino *i)
 {
-    return caller_needs_checks(op->req) && (torn_has_doubtful_modes(op->fs, i) || shows_copy_of_writers(i));
+    if (!caller_needs_checks(op->req))
+        return false;
+    return torn_has_doubtful_modes(op->fs, i) || open_file_may_expose_copy(op->fs, i, fuse_req_ctx(op->req)->uid);
 }
 
 static bool can_serve_value(const struct op *op, const struct ino *i)

@@ -370,6 +370,8 @@ static void set_in_memory(struct op *op, struct file *pending)
     attributes_read_retained(&i->attributes, &kv, clock_wall_ns(), &op->fs->arena);
     if (i->file)
         i->file->held_change.set &= ~s->change.set;
+    if (file_is_removed(i->file) && s->change.set & MODES)
+        open_file_note_modes(op->fs, i);
     if (pending) {
         buf_clear(&pending->attributes);
         buf_append_slice(&pending->attributes, buf_slice(&s->message));

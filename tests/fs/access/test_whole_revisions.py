@@ -9,9 +9,9 @@ import tempfile
 import pytest
 import raftctl
 from access.half_watch import HalfWatch
-from access.local_users import run_as_user
+from access.local_users import USER, run_as_user
 from bind_mounts import bind_mount
-from conftest import read, wait_until
+from conftest import read, sh, wait_until
 from gateway import Gateway
 
 PUBLIC, SECRET = (b"for everybody", 0o664), (b"secret", 0o600)
@@ -166,6 +166,26 @@ def test_a_local_removal_shows_no_secret_on_a_retired_inode(store, mount_on, pub
             mount.wait_idle(ignore=["delayed-invalidations"])
         os.unlink(mount.at("app/f"))
         assert "secret" not in run_as_user(mount, f"cat {target}; cat {target}")
+
+
+def test_an_fchmod_of_a_removed_file_applies_in_the_other_view(store, mount_on, publish):
+    publish(*PUBLIC)
+    mount = mount_on(store.leader(), "allow_other")
+    mount.wait_idle()
+    with bound_public_file(mount) as target, open(mount.at("app/f"), "r+b"), open(mount.linearizable("app/f"), "r+b", buffering=0) as writer:
+        os.unlink(mount.at("app/f"))
+        os.fchmod(writer.fileno(), SECRET[1])
+        writer.write(SECRET[0])
+        assert "secret" not in run_as_user(mount, f"cat {target}")
+
+
+@pytest.mark.parametrize("owner", [0, USER])
+@pytest.mark.parametrize("removal", ["rm f", "echo other >g; mv g f"])
+def test_a_user_reopens_a_removed_file_that_it_has_read_and_written(store, mount_on, removal, owner):
+    mount = mount_on(store.leader(), "allow_other")
+    sh(f"mkdir -m 777 d; echo one >d/f; chmod 666 d/f; chown {owner} d/f", cwd=mount.path)
+    script = f"cd d; exec 3<f; read line <&3; exec 4>>/dev/fd/3; {removal}; echo two >&4; echo three >>/dev/fd/3; cat /dev/fd/3"
+    assert run_as_user(mount, script) == "one\ntwo\nthree\n"
 
 
 def test_a_linearizable_read_shows_no_secret_in_the_plain_tree(store, mount_on, publish):
