@@ -354,6 +354,25 @@ void attr_inherit(struct ino *heir, const struct ino *i)
     heir->stays_torn = heir->has_doubtful_modes = false;
 }
 
+static bool may_add_readers(const struct fs *fs, const struct ino *old, const struct ino *i)
+{
+    struct stat before, after;
+
+    attr_fill_owner(fs, old, attr_belong(old) ? &old->attributes : NULL, &before);
+    attr_fill_owner(fs, i, attr_belong(i) ? &i->attributes : NULL, &after);
+    if (before.st_uid != after.st_uid || before.st_gid != after.st_gid)
+        return true;
+    return after.st_mode & ~before.st_mode & (S_IRGRP | S_IROTH);
+}
+
+void attr_update_retired(const struct fs *fs, struct ino *old, const struct ino *i)
+{
+    bool is_doubtful = torn_has_doubtful_modes(fs, old) || may_add_readers(fs, old, i);
+
+    attr_inherit(old, i);
+    old->has_doubtful_modes = is_doubtful && old->mod_rev < i->mod_rev;
+}
+
 /* Copies the attributes to the retired inodes of the same file (sharing.h) whose content is of min_rev or later. */
 static void copy_to_retired(struct fs *fs, const struct ino *i, const struct ino *from, int64_t min_rev)
 {
@@ -362,7 +381,7 @@ static void copy_to_retired(struct fs *fs, const struct ino *i, const struct ino
     TAILQ_FOREACH (old, &i->retirees, retiree) {
         if (old->create_rev != i->create_rev || old->mod_rev < min_rev)
             continue;
-        attr_inherit(old, i);
+        attr_update_retired(fs, old, i);
         if (old != from)
             tell_attr(&fs->teller, old);
     }

@@ -47,6 +47,8 @@ void attr_written(struct fs *fs, enum ino_kind kind, struct slice key, struct sl
 void attr_on_event(struct fs *fs, const Mvccpb__Event *e);
 /* Copies the attributes to another inode of the same file. */
 void attr_inherit(struct ino *heir, const struct ino *i);
+/* Copies the attributes to a retired inode of the same file. They admit no further reader to content that has been overwritten. */
+void attr_update_retired(const struct fs *fs, struct ino *old, const struct ino *i);
 /* Return the time at which a key was last modified, or created. */
 int64_t attr_commit_ns(const struct fs *fs, const Mvccpb__KeyValue *kv);
 int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv);

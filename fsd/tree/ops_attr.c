@@ -211,7 +211,7 @@ static void take_file(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__K
     ino_release(&fs->table, named);
     is_stat_of_older = op->resolving.found == on_found && op->ino->mod_rev < now->mod_rev;
     if (now != op->ino && now->create_rev == op->ino->create_rev && !op->ino->removed && !is_stat_of_older)
-        attr_inherit(op->ino, now);
+        attr_update_retired(fs, op->ino, now);
     ino_release(&fs->table, now); /* what nobody uses goes */
 }
 

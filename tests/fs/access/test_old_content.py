@@ -23,6 +23,27 @@ def bound_secret(mount):
         yield target
 
 
+@pytest.mark.parametrize(
+    ("remote", "local"),
+    [
+        ("true", "echo public >f; chmod 644 f"),
+        ("true", "echo public >f; chmod 644 f; touch f"),
+        ("true", "echo public >f; chown 2001 f"),
+        ("echo public >f; chmod 644 f", "touch f"),
+    ],
+)
+def test_a_local_change_of_attributes_shows_no_secret_beside_a_reader(store, mount_on, there, remote, local):
+    mount = mount_on(store.leader(), "allow_other")
+    with bound_secret(mount) as target, open(mount.at("f"), "rb"):
+        sh(remote, cwd=there.linearizable())
+        mount.wait_idle(ignore=["delayed-invalidations"])
+        sh(local, cwd=mount.path)
+        mount.wait_idle(ignore=["delayed-invalidations"])
+        assert run_as_user(mount, f"cat {target}") == "public\n"
+        os.unlink(mount.at("f"))
+        assert "secret" not in run_as_user(mount, f"cat {target}")
+
+
 def test_a_local_removal_shows_no_secret_that_a_writer_has_opened(store, mount_on, there):
     mount = mount_on(store.leader(), "allow_other")
     with bound_secret(mount) as target, open(mount.at("f"), "r+b"):
