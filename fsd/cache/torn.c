@@ -19,6 +19,12 @@ static bool lacks_content(const struct fs *fs, const struct ino *i)
     return i->content_due_rev > i->mod_rev && i->content_due_rev > fs_watch_rev(fs) && i->content_due_rev > fs->cache->progress_rev;
 }
 
+/* Returns whether this mount has written the inode's attributes when the store had newer content than the inode has. */
+static bool has_overtaken_content(const struct ino *i)
+{
+    return i->content_due_rev > i->mod_rev && i->attributes.rev > i->content_due_rev;
+}
+
 bool torn_is(const struct fs *fs, const struct ino *i)
 {
     if (i->kind != INO_FILE || !i->linked)
@@ -35,9 +41,13 @@ void torn_await_attributes(struct ino *i, int64_t rev)
 void torn_await_content(struct fs *fs, struct slice key, int64_t rev)
 {
     for (const struct view *view = view_next(NULL); view; view = view_next(view)) {
-        struct ino *i = ino_find(&fs->table, view, INO_FILE, key);
-        if (i && rev > i->content_due_rev)
-            i->content_due_rev = rev;
+        struct ino *i = ino_find(&fs->table, view, INO_FILE, key), *old;
+        if (!i || rev <= i->content_due_rev)
+            continue;
+        i->content_due_rev = rev;
+        if (rev > i->mod_rev)
+            TAILQ_FOREACH (old, &i->retirees, retiree)
+                old->content_due_rev = rev;
     }
 }
 
@@ -72,6 +82,8 @@ bool torn_has_doubtful_modes(const struct fs *fs, const struct ino *i)
 {
     if (i->stays_torn && torn_past_rev(i))
         return true;
+    if (!i->linked && has_overtaken_content(i))
+        return true;
     return i->has_doubtful_modes || torn_is_with_heir(fs, i);
 }
 
@@ -85,7 +97,7 @@ bool torn_rejects_stat(const struct op *op)
 
 int64_t torn_past_rev(const struct ino *i)
 {
-    if (i->attributes_rev < i->mod_rev)
+    if (i->attributes_rev < i->mod_rev || has_overtaken_content(i))
         return i->mod_rev;
     if (i->content_due_rev && i->attributes.rev > i->mod_rev) /* the event of the attributes came first */
         return i->attributes.rev - 1;

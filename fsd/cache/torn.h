@@ -14,7 +14,7 @@
 bool torn_is(const struct fs *fs, const struct ino *i);
 /* Records that the inode has new content, and that its attributes may have changed at any revision up to rev. */
 void torn_await_attributes(struct ino *i, int64_t rev);
-/* Records that this mount has changed the mode or the owner of a file whose content was of revision rev. */
+/* Records that this mount has written the attributes of a file whose content was of revision rev. */
 void torn_await_content(struct fs *fs, struct slice key, int64_t rev);
 /* Call it after an event of revision rev has changed the inode. */
 void torn_note_event(struct fs *fs, const struct ino *i, int64_t rev);

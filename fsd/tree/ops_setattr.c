@@ -38,6 +38,7 @@ struct setattr_state { /* op->own */
     struct attributes old;
     struct buf witness; /* a key that proves that a directory without a marker exists */
     struct buf message; /* the new attributes, encoded */
+    bool reads_key;     /* the first response of the write has the file's revision */
 };
 
 static struct setattr_state *state_of(const struct op *op)
@@ -171,6 +172,15 @@ static void add_state_reads(struct op *op, enum txn_branch branch)
     }
 }
 
+/* Returns whether the written attributes can have another mode or owner than the cached content, so that its revision has to be read. */
+static bool may_overtake_content(const struct op *op)
+{
+    const struct ino *named = op->ino->heir ? op->ino->heir : op->ino;
+    bool has_read_state = op->attempts;
+
+    return state_of(op)->change.set & MODES || has_read_state || torn_is(op->fs, named);
+}
+
 static void write_attributes(struct op *op)
 {
     struct setattr_state *s = state_of(op);
@@ -193,7 +203,8 @@ static void write_attributes(struct op *op)
     if (buf_len(&s->witness))
         txn_if_there(&op->request, buf_slice(&s->witness));
     txn_if_mod(&op->request, after.key, s->old.rev);
-    if (!dir && s->change.set & MODES)
+    s->reads_key = !dir && may_overtake_content(op);
+    if (s->reads_key)
         txn_range(&op->request, TXN_THEN, &(struct range_args){.key = key, .keys_only = true});
     if (dir && !s->file.create_rev)
         txn_put(&op->request, TXN_THEN, key, slice_of(NULL, 0), 0); /* attributes belong to the marker */
@@ -247,7 +258,7 @@ static void on_written(struct op *op, enum status st, struct slice response)
         return;
     }
     note_written(op, r->n_responses ? txn_kv(r, r->n_responses - 1) : NULL);
-    if (op->ino->kind == INO_FILE && c->set & MODES && txn_kv(r, 0))
+    if (state_of(op)->reads_key && txn_kv(r, 0))
         torn_await_content(op->fs, ino_key(op->ino), txn_kv(r, 0)->mod_revision);
     finish(op, 0);
 }

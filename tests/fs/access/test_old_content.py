@@ -6,6 +6,7 @@ import os
 import tempfile
 
 import pytest
+from access.half_watch import HalfWatch
 from access.local_users import run_as_user
 from bind_mounts import bind_mount
 from conftest import read, sh
@@ -42,6 +43,29 @@ def test_a_local_change_of_attributes_shows_no_secret_beside_a_reader(store, mou
         assert run_as_user(mount, f"cat {target}") == "public\n"
         os.unlink(mount.at("f"))
         assert "secret" not in run_as_user(mount, f"cat {target}")
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+@pytest.mark.parametrize("opened_as", ["", "rb", "rb r+b"])
+@pytest.mark.parametrize(
+    "change",
+    [lambda path: os.chmod(path, 0o664), lambda path: os.setxattr(path, "user.a", b"b"), os.utime],
+    ids=["chmod", "setxattr", "utime"],
+)
+def test_a_change_of_attributes_that_overtakes_the_watch_shows_no_secret(store, mount_on, there, change, opened_as, is_removed):
+    with HalfWatch(store.leader().client_port) as proxy, contextlib.ExitStack() as stack:
+        mount = mount_on(None, "allow_other", source=proxy.url)
+        target = stack.enter_context(bound_secret(mount))
+        for mode in opened_as.split():
+            stack.enter_context(open(mount.at("f"), mode))
+        proxy.passes = "nothing"
+        sh("echo public >f; chmod 644 f", cwd=there.linearizable())
+        change(mount.at("f"))
+        os.setxattr(mount.at("f"), "user.second", b"change")
+        if is_removed:
+            os.unlink(mount.at("f"))
+        mount.wait_idle(ignore=["watch", "delayed-invalidations"])
+        assert "secret" not in run_as_user(mount, f"cat {target}; stat {target}; cat {target}; cat f")
 
 
 def test_a_local_removal_shows_no_secret_that_a_writer_has_opened(store, mount_on, there):
