@@ -15,6 +15,7 @@ import tiers
 from call_counts import CountingProxy
 from conftest import PATIENT, meanwhile, read, rounds, sh, wait_until, write
 from stalls import blocked_invalidation
+from tree.containers import in_container
 
 LOG, LINE = b"an old line..\n" * 1000, b"new line\n"
 NEW_READER_SECONDS = 1  # FRESH_NS in fsd/inode/fh.h
@@ -143,13 +144,6 @@ def test_a_postponed_append_outlasts_its_file(there, postponed, clock, later):
     let_readers_age(clock)
     mount.wait_idle()
     assert os.pread(fd, 2 * len(LOG), 0) == LINE + LOG
-
-
-def in_container(raftfs, tmp_path):
-    """Returns a program that runs raftfs in its own PID namespace."""
-    (contained := tmp_path / "contained").write_text(f'#!/bin/sh\nexec unshare --pid --fork --kill-child {raftfs} "$@"\n')
-    contained.chmod(0o755)
-    return str(contained)
 
 
 def run_readers(script, path, count):
