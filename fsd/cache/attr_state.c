@@ -41,16 +41,21 @@ bool attr_has_later_modes(const struct ino *i)
     return i->heir && !attr_has_same_modes(&i->attributes, &i->heir->attributes);
 }
 
+static void note_changed_modes(const struct fs *fs, struct ino *i)
+{
+    i->modes_changed_ns = loop_now_ns(fs->loop);
+    i->modes_notice = fs->teller.last;
+    i->has_unsent_modes = true;
+}
+
 static void retain(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
 {
     const struct attributes before = i->attributes;
 
     attributes_read_retained(&i->attributes, kv, kv ? attr_commit_ns(fs, kv) : 0, &fs->arena);
     i->file_id = i->kind == INO_FILE ? attributes_id_of(&i->attributes, i->create_rev) : 0;
-    if (i->lookups && !attr_has_same_modes(&before, &i->attributes)) {
-        i->modes_changed_ns = loop_now_ns(fs->loop);
-        i->modes_notice = fs->teller.last;
-    }
+    if (i->lookups && !attr_has_same_modes(&before, &i->attributes))
+        note_changed_modes(fs, i);
 }
 
 void attr_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, int64_t rev)
@@ -369,6 +374,8 @@ void attr_update_retired(const struct fs *fs, struct ino *old, const struct ino 
 {
     bool is_doubtful = torn_has_doubtful_modes(fs, old) || may_add_readers(fs, old, i);
 
+    if (!attr_has_same_modes(&old->attributes, &i->attributes))
+        note_changed_modes(fs, old);
     attr_inherit(old, i);
     old->has_doubtful_modes = is_doubtful && old->mod_rev < i->mod_rev;
 }

@@ -107,6 +107,6 @@ bool growth_follow_heir(struct fs *fs, struct ino *i)
         return false;
     growth_apply(fs, i, heir->value, heir->mod_rev);
     ino_copy_revision(&fs->table, i, heir);
-    attr_inherit(i, heir);
+    attr_update_retired(fs, i, heir);
     return true;
 }

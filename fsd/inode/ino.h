@@ -71,6 +71,7 @@ struct ino {
     int64_t overtaken_rev;      /* of the last response that brought a change before its event, which must still invalidate */
     int64_t modes_changed_ns;   /* when the mode or an owner last changed without a call on this inode; 0: never */
     uint64_t modes_notice;      /* the last notice that was queued before that change */
+    bool has_unsent_modes;      /* since that change, the kernel has got no getattr reply that it is likely to store */
     bool attributes_known;  /* the watch keeps them true */
     bool told_link;         /* the kernel knows it as a symbolic link, else as a file: for as long as it counts look-ups */
     /* what the kernel has cached of it */

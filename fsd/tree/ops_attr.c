@@ -166,10 +166,21 @@ static bool is_stat_of_cached_content(const struct op *op)
     return ino_is_current(op->ino) || !reads_past_the_cache(op);
 }
 
+/* After an extension, the kernel ignores the reply, and checks the caller's access against the modes that it had before. */
+static bool must_store_modes(const struct op *op)
+{
+    const struct ino *i = op->ino;
+
+    if (!i->has_unsent_modes || !op->fs->options.kernel_checks)
+        return false;
+    return state_is_invalidated(op->fs, i) && notifier_is_done(op->fs->tree->sized_replies.notifier, i->extension);
+}
+
 /* keep: unless it changes. Not what a setattr says: the kernel believes that, whatever it was told since it asked. */
 static void reply_attr(struct op *op, bool keep)
 {
     double timeout = keep ? state_attr_timeout(op->fs, op->ino) : 0;
+    bool stores_modes = must_store_modes(op);
     const struct fh *grown = NULL;
     struct stat a;
 
@@ -181,7 +192,7 @@ static void reply_attr(struct op *op, bool keep)
         grown = page_cache_note_size(op, (uint64_t)a.st_size);
     } else if (op->ino->kind == INO_FILE) {
         a.st_size = (off_t)(op->ino->view->shows_tree ? visible_size(op) : generated_size(op));
-        if (keep && is_stat_of_cached_content(op) && sized_reply_append(op, &a))
+        if (keep && !stores_modes && is_stat_of_cached_content(op) && sized_reply_append(op, &a))
             return;
         state_protect_pages(op->fs, op->ino);
         grown = watched_file_keeps_pin(op, &a) ? NULL : page_cache_note_size(op, (uint64_t)a.st_size);
@@ -189,6 +200,8 @@ static void reply_attr(struct op *op, bool keep)
     }
     if (keep && !op->fh && sized_reply_attr(op, grown, &a)) /* with a handle, the kernel needs the size for a seek */
         return;
+    if (stores_modes)
+        op->ino->has_unsent_modes = false;
     fuse_reply_attr(op->req, &a, grown ? 0 : timeout);
     op_end(op);
 }

@@ -136,6 +136,8 @@ static void enqueue_attr(struct op *op, const struct stat *attr)
     struct sized_reply *r = mem_alloc(sizeof *r);
 
     *r = (struct sized_reply){.req = op->req, .attr = *attr};
+    if (op->ino->has_unsent_modes && !op->ino->pin) /* the kernel ignores this reply, so raftfs has to check the open that follows */
+        op->ino->modes_changed_ns = loop_now_ns(op->fs->loop);
     fuse_req_interrupt_func(op->req, NULL, NULL);
     enqueue(&op->fs->tree->sized_replies, r, op->ino);
 }
