@@ -154,6 +154,8 @@ bool caller_needs_current_modes(const struct op *op)
 
     if (!caller_needs_checks(op->req) || !i->retired || i->removed)
         return false;
+    if (!i->view->local) /* the watch brings no attributes there */
+        return true;
     return !i->heir || attr_has_later_modes(i);
 }
 

@@ -76,3 +76,13 @@ def test_a_local_removal_shows_no_secret_that_a_writer_has_opened(store, mount_o
         assert run_as_user(mount, f"cat {target}") == "public\n"
         os.unlink(mount.at("f"))
         assert "secret" not in run_as_user(mount, f"cat {target}")
+
+
+def test_a_chmod_stops_the_writers_of_a_linearizable_bind_mount(store, mount_on, there):
+    mount = mount_on(store.leader(), "allow_other")
+    sh("echo old >f; chmod 666 f", cwd=mount.path)
+    with tempfile.NamedTemporaryFile() as covered, bind_mount(mount.linearizable("f"), covered.name) as target, open(target, "rb"):
+        sh("chmod 644 f; echo new >f", cwd=there.linearizable())
+        mount.wait_idle(ignore=["delayed-invalidations"])
+        assert "Permission denied" in run_as_user(mount, f"echo forbidden >>{target}")
+        assert read(mount.linearizable("f")) == b"new\n"
