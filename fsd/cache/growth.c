@@ -2,6 +2,7 @@
 #include "fsd/cache/growth.h"
 
 #include "fsd/cache/attr_state.h"
+#include "fsd/cache/open_files.h"
 #include "fsd/cache/torn.h"
 
 static bool only_grows(const struct fh *fh, const struct blob *value)
@@ -59,6 +60,22 @@ bool growth_is_postponed(const struct fs *fs, const struct ino *i)
     return has_new_cached_reader(fs, i);
 }
 
+void growth_postpone(const struct fs *fs, struct ino *i, const struct ino *named)
+{
+    i->is_postponed = true;
+    if (i->follows || i == named)
+        i->lacks_own_append |= open_file_of(fs, named) != NULL;
+}
+
+bool growth_delays_stat(const struct op *op)
+{
+    const struct ino *i = op->ino;
+
+    if (!i->is_postponed || !i->lacks_own_append)
+        return false;
+    return has_new_cached_reader(op->fs, i) && loop_now_ns(op->fs->loop) - op->begun_ns < FRESH_NS;
+}
+
 void growth_save_last_append(const struct fs *fs, struct ino *i)
 {
     const struct ino *heir = i->heir;
@@ -77,6 +94,7 @@ static bool take_last_append(struct fs *fs, struct ino *i)
     bool grows = last.mod_rev > i->mod_rev && growth_classify(i, last.value) != CHANGE_NEW_INODE;
 
     i->last_append = (struct last_append){0};
+    i->lacks_own_append = false;
     if (grows) {
         growth_apply(fs, i, last.value, last.mod_rev);
         i->mod_rev = last.mod_rev;
@@ -101,7 +119,7 @@ bool growth_follow_heir(struct fs *fs, struct ino *i)
         return take_last_append(fs, i);
     if (!heir->value || torn_is(fs, heir))
         return false;
-    i->is_postponed = false;
+    i->is_postponed = i->lacks_own_append = false;
     i->follows = growth_classify(i, heir->value) != CHANGE_NEW_INODE;
     if (!i->follows)
         return false;

@@ -15,6 +15,10 @@ enum change_how growth_classify(const struct ino *i, const struct blob *value);
 void growth_apply(struct fs *fs, struct ino *i, struct blob *value, int64_t rev);
 /* Returns whether an append that arrives now has to wait. */
 bool growth_is_postponed(const struct fs *fs, const struct ino *i);
+/* Postpones an append for the readers of i. named is the inode that has the file's name. */
+void growth_postpone(const struct fs *fs, struct ino *i, const struct ino *named);
+/* Returns whether a getattr has to wait for a postponed append, because a local program may know that its write has returned. */
+bool growth_delays_stat(const struct op *op);
 /* Gives a postponed inode its appends, if that is safe by now. Returns whether it did. */
 bool growth_follow_heir(struct fs *fs, struct ino *i);
 /* Call it before the heir loses content that a postponed inode may still wait for. */

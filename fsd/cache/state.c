@@ -220,7 +220,8 @@ static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *
             growth_save_last_append(fs, old);
             old->follows = false;
         }
-        old->is_postponed |= growth_is_postponed(fs, old);
+        if (old->is_postponed || growth_is_postponed(fs, old))
+            growth_postpone(fs, old, i);
         if (!old->follows || old->is_postponed) {
             torn_note_left_behind(fs, old);
             continue;
@@ -232,7 +233,7 @@ static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *
     if (growth_classify(i, value) == CHANGE_NEW_INODE) {
         retire(fs, i, false);
     } else if (growth_is_postponed(fs, i)) {
-        i->is_postponed = true;
+        growth_postpone(fs, i, i);
         retire(fs, i, true);
     } else {
         growth_apply(fs, i, value, kv->mod_revision);

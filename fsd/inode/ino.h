@@ -46,6 +46,7 @@ struct ino {
     struct ino *heir;         /* of a retired one: the inode that the name leads to since; held */
     bool follows;             /* ... and its readers see what is appended there */
     bool is_postponed;        /* an append came while it was shrinking, and waits (fsd/cache/growth.h) */
+    bool lacks_own_append;    /* the postponed data came while this mount was writing the file */
     bool is_private;          /* a retired one that was made for one reader (fsd/tree/watched_file.h) */
     struct ino_list retirees; /* whose heir this is */
     TAILQ_ENTRY(ino) retiree;

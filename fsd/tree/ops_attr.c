@@ -380,7 +380,7 @@ static void on_found(struct op *op, struct ino *i)
         op_fail(op, ESTALE);
     else if (torn_needs_past_attributes(op))
         read_past_attributes(op);
-    else if (page_cache_delays_stat(op))
+    else if (page_cache_delays_stat(op) || growth_delays_stat(op))
         op_pause_until(op, loop_now_ns(op->fs->loop) + NS_PER_MS, find_again);
     else
         reply_attr(op, true);

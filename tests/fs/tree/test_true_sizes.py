@@ -146,6 +146,13 @@ def test_a_postponed_append_outlasts_its_file(there, postponed, clock, later):
     assert os.pread(fd, 2 * len(LOG), 0) == LINE + LOG
 
 
+@pytest.mark.parametrize("view", ["", ".linearizable/"])
+@pytest.mark.parametrize("later", ["true", "rm log", "mv log log.1"])
+def test_a_local_append_reaches_new_readers_before_their_next_read(mount, view, later):
+    script = f"echo one >log; exec 3<log 4<log; echo two >>{view}log; {later}; cat <&3; wc -c <&4"
+    assert subprocess.check_output(["sh", "-ec", script], cwd=mount.path) == b"one\ntwo\n8\n"
+
+
 def run_readers(script, path, count):
     command = [sys.executable, "-c", script, path, str(rounds(count))]
     with concurrent.futures.ThreadPoolExecutor() as pool:
