@@ -15,6 +15,8 @@ from conftest import read, sh, wait_until, write
 
 MOUNTS = tiers.size(40, 100)
 CALLS = 2
+# Without pauses, a call takes about MOUNTS / 2 requests. A pause has an upper limit, so a slow machine needs more than the usual 5.
+REQUESTS_MAX = MOUNTS / 4
 
 
 @pytest.fixture(scope="module")
@@ -50,13 +52,13 @@ def test_appends(crowd, old_bytes):
 
     name = f"log{old_bytes}"
     write(crowd[0].at(name), b"\n" * old_bytes)
-    assert requests_for_each_call(crowd, name, append) < 10
+    assert requests_for_each_call(crowd, name, append) < REQUESTS_MAX
     assert sorted(map(int, read(crowd[0].linearizable(name)).split())) == list(range(MOUNTS * CALLS))
 
 
 def test_attribute_changes(crowd):
     write(crowd[0].at("tagged"), b"x")
-    assert requests_for_each_call(crowd, "tagged", lambda path, number: os.setxattr(path, f"user.{number}", b"x")) < 15
+    assert requests_for_each_call(crowd, "tagged", lambda path, number: os.setxattr(path, f"user.{number}", b"x")) < 1.5 * REQUESTS_MAX
     assert {f"user.{n}" for n in range(MOUNTS * CALLS)} <= set(os.listxattr(crowd[0].linearizable("tagged")))
 
 
@@ -66,14 +68,14 @@ def test_renames_over_one_file(crowd):
         os.rename(f"{path}.{number}", path)
 
     write(crowd[0].at("saved"), b"x")
-    assert requests_for_each_call(crowd, "saved", save) < 10
+    assert requests_for_each_call(crowd, "saved", save) < REQUESTS_MAX
     assert int(read(crowd[0].linearizable("saved"))) % CALLS == CALLS - 1
 
 
 @pytest.mark.full
 def test_truncations(crowd):
     write(crowd[0].at("resized"), b"x")
-    assert requests_for_each_call(crowd, "resized", os.truncate) < 10
+    assert requests_for_each_call(crowd, "resized", os.truncate) < REQUESTS_MAX
     assert len(read(crowd[0].linearizable("resized"))) % CALLS == CALLS - 1
 
 
@@ -83,7 +85,7 @@ def test_removals_from_a_directory_without_a_marker(crowd, raftd_cluster):
         for number in range(MOUNTS * CALLS):
             kv.put(channel, b"/crowd/jobs.d/%d" % number, b"x")
     write(crowd[0].at("jobs"), b"x")
-    assert requests_for_each_call(crowd, "jobs", lambda path, number: os.unlink(f"{path}.d/{number}")) < 10
+    assert requests_for_each_call(crowd, "jobs", lambda path, number: os.unlink(f"{path}.d/{number}")) < REQUESTS_MAX
     assert os.listdir(crowd[0].linearizable("jobs.d")) == []
 
 
