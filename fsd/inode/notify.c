@@ -92,7 +92,10 @@ static void expire(struct fuse_session *session, uint64_t parent, struct slice n
         return; /* as below */
 }
 
-/* The last cached page is padded with zeros, which the larger size would turn into data. */
+/*
+ * The last cached page is padded with zeros, which the larger size would turn into data. The page of the stored byte is dropped too. If the
+ * kernel's size is too large, readahead would skip that page, and take the start of the next one for the end of the file.
+ */
 static void extend(struct fuse_session *session, uint64_t ino, struct slice argument)
 {
     struct fuse_bufvec data = FUSE_BUFVEC_INIT(1);
@@ -104,6 +107,7 @@ static void extend(struct fuse_session *session, uint64_t ino, struct slice argu
     data.buf[0].mem = &byte;
     fuse_lowlevel_notify_inval_inode(session, ino, 0, 0);
     fuse_lowlevel_notify_store(session, ino, (off_t)e.size - 1, &data, FUSE_BUF_NO_SPLICE);
+    fuse_lowlevel_notify_inval_inode(session, ino, (off_t)e.size - 1, 1);
 }
 
 /* Errors mean that the kernel does not know it, or that the mount is gone: both are fine. */

@@ -146,6 +146,40 @@ def test_a_postponed_append_outlasts_its_file(there, postponed, clock, later):
     assert os.pread(fd, 2 * len(LOG), 0) == LINE + LOG
 
 
+def read_ahead_of(mount, fd):
+    """Reads in a thread that preempts raftfs, so that each reply wakes it before raftfs sends the next one."""
+
+    def run():
+        cpus = {min(os.sched_getaffinity(0))}
+        for pid in mount.process.pid, 0:
+            os.sched_setaffinity(pid, cpus)
+        with contextlib.suppress(PermissionError):  # the order is then left to the scheduler
+            os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+        return os.pread(fd, 2 * len(LOG), 0)
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        return pool.submit(run).result()
+
+
+def test_a_read_after_an_extension_ends_within_its_page(store, mount_on, keys, clock):
+    """The kernel's size is pages too large, but after a local writer raftfs must also expect it to be too small."""
+    keys.put(b"log", 2 * LOG)
+    mount = mount_on(store.leader(), clock=clock)
+    mount.wait_idle()
+    open(mount.at("log"), "r+b").close()
+    mount.wait_idle()
+    keys.put(b"log", LINE)
+    mount.wait_idle()
+    with contextlib.ExitStack() as stack:
+        with clock.slowed():
+            for _ in range(2):
+                stack.callback(os.close, fd := os.open(mount.at("log"), os.O_RDONLY))
+            keys.put(b"log", LINE + LOG[:5000])
+            wait_until("the append has arrived", lambda: "watch" not in mount.pending())
+        clock.advance(NEW_READER_SECONDS)
+        assert read_ahead_of(mount, fd) == LINE + LOG[:5000]
+
+
 @pytest.mark.parametrize("view", ["", ".linearizable/"])
 @pytest.mark.parametrize("later", ["true", "rm log", "mv log log.1"])
 def test_a_local_append_reaches_new_readers_before_their_next_read(mount, view, later):
