@@ -2,7 +2,6 @@
 """Changes of content and modes, as a container sees them: through a bind mount of one file, or from another PID namespace."""
 
 import os
-import subprocess
 
 import mounts
 import pytest
