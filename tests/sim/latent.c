@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "mvcc/record/delta.h"
 #include "mvcc/record/record.h"
@@ -56,6 +57,20 @@ static bool is_base_of_delta(struct mvcc *s, const struct segment *seg, struct m
     return false;
 }
 
+/* The trimmed index cannot tell a record that the compact revision replaced from an older one. This overwrites the read buffer. */
+static bool is_changed_after_base(struct mvcc *s, struct slice key)
+{
+    struct mvcc_position at = {.main = s->base + 1};
+    CLEANUP(buf_fini) struct buf copy = {0};
+    struct change c;
+
+    buf_append_slice(&copy, key);
+    while (store_next(s, &at, s->base + 1, s->base, &c) == ST_OK)
+        if (slice_equal(c.kv.key, buf_slice(&copy)))
+            return true;
+    return false;
+}
+
 /* Chooses a record that was replaced at or before the base, so that no hold can keep it after a restart. */
 static bool flip_dead_record(struct sim_member *m)
 {
@@ -68,7 +83,9 @@ static bool flip_dead_record(struct sim_member *m)
         const struct segment *seg = segment_set_find(&s->segments, c.kv.mod_rev);
         struct mvcc_position found = {c.kv.mod_rev, c.sub};
         if (!seg || !c.is_hidden || c.kv.value.len < 8 || segment_meta(seg)->format != SEGMENT_FORMAT_CHUNKED ||
-            delta_chains_find(&s->chains, c.kv.key, found) || is_base_of_delta(s, seg, found))
+            delta_chains_find(&s->chains, c.kv.key, found))
+            continue;
+        if (is_changed_after_base(s, c.kv.key) || is_base_of_delta(s, seg, found))
             continue;
         INVARIANT(store_next(s, &found, s->base - 1, s->base - 1, &c) == ST_OK);
         segment_path(s->dir, segment_meta(seg)->sequence, path);
