@@ -6,7 +6,7 @@
 
 Run it as root on an idle machine. It needs Go, and Debian's glusterfs-server, glusterfs-client and python3-matplotlib. It builds with
 the default flags in build-bench, and keeps the whole output of each benchmark in build-bench/figures. After the build, it takes
-about 17 minutes on two cores.
+10 to 17 minutes on two cores.
 """
 
 import argparse
@@ -58,9 +58,10 @@ def measure() -> None:
     for name, command in COMMANDS.items():
         print(f"running {command}", flush=True)
         words = [word.replace("$PEERS", PEERS) for word in f"tests/bench/{command}".split()]
-        with open(OUTPUTS / name, "w", encoding="utf-8") as output:
-            if subprocess.run(["tests/isolate", "env", "TMPDIR=/var/tmp", *words], stdout=output, stderr=output, check=False).returncode:
-                raise SystemExit(f"{command} failed, so the page is unchanged; see {output.name}")
+        # Progress lines would split a table, so they get a file of their own.
+        with open(OUTPUTS / name, "w", encoding="utf-8") as output, open(OUTPUTS / f"{name}.log", "w", encoding="utf-8") as log:
+            if subprocess.run(["tests/isolate", "env", "TMPDIR=/var/tmp", *words], stdout=output, stderr=log, check=False).returncode:
+                raise SystemExit(f"{command} failed, so the page is unchanged; see {output.name} and {log.name}")
     version = subprocess.run([f"{BUILD}/fsd/raftfs", "--version"], capture_output=True, text=True, check=True).stdout.splitlines()[0]
     (OUTPUTS / "machine").write_text(f"The run measured {version} on {datetime.date.today()}, on {machine()}.\n")
 
@@ -118,6 +119,8 @@ def render(name: str) -> str:
     if name == "machine":
         return (OUTPUTS / name).read_text()
     heads, *rows = TABLES[name]()
+    if not rows:
+        raise SystemExit(f"the table {name} has no rows, so the page is unchanged; see the benchmark's output in {OUTPUTS}")
     return table(heads, [[f"{int(cell):,}" if cell.isdigit() else cell for cell in row] for row in rows])
 
 
