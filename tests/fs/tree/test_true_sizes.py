@@ -177,6 +177,7 @@ def test_a_read_after_an_extension_ends_within_its_page(store, mount_on, keys, c
             keys.put(b"log", LINE + LOG[:5000])
             wait_until("the append has arrived", lambda: "watch" not in mount.pending())
         clock.advance(NEW_READER_SECONDS)
+        mount.wait_idle()
         assert read_ahead_of(mount, fd) == LINE + LOG[:5000]
 
 
