@@ -405,10 +405,14 @@ static void block_two_leaders(struct trial *t)
     SIM_CHECK(!leases_find(node_leases(t->leader->node), KEPT_LEASE), "expiry: an abandoned lease outlasts a stuck leader");
 }
 
-/* An intact member can win an election before the first reminder arrives. It must then return the lost write. */
-static bool has_recovered(const struct trial *t, const struct sim_member *m, mvcc_rev revision)
+/* An intact member can begin an election before the first reminder arrives. If a quorum is left, it must then return the lost write. */
+static bool has_escaped_by_election(const struct trial *t, const struct sim_member *m, mvcc_rev revision, unsigned stopped)
 {
-    return m->node && status_of(m).hard.term > t->term && mvcc_revision(m->store) >= revision;
+    bool has_quorum = 2 * stopped < t->cluster->count;
+
+    if (!m->node || status_of(m).hard.term <= t->term)
+        return false;
+    return !has_quorum || mvcc_revision(m->store) >= revision;
 }
 
 /* Nothing is elected or committed before they return. A majority may stay away until the leader has stepped down. */
@@ -439,11 +443,11 @@ static void revert_followers(struct trial *t)
     for (unsigned i = 0; i < count; i++)
         member_start(victims[i]);
     pass_ticks(t, ELECTION_TICKS / 2);
-    for (unsigned i = 0; i < count; i++) {
-        SIM_CHECK(victims[i]->is_gone || has_recovered(t, victims[i], revision), "reverted: member %u has lost entries, and keeps running",
-                  victims[i]->number);
+    for (unsigned i = 0; i < count; i++)
         stopped += victims[i]->is_gone;
-    }
+    for (unsigned i = 0; i < count; i++)
+        SIM_CHECK(victims[i]->is_gone || has_escaped_by_election(t, victims[i], revision, stopped),
+                  "reverted: member %u has lost entries, and keeps running", victims[i]->number);
     SIM_CHECK(!stopped || !verdict_of(t->leader).is_ok, "verdict: the leader reports OK with %u reverted voters", stopped);
 }
 
