@@ -300,6 +300,7 @@ static void measure_live_size(struct node *n)
 
     node_get_sizes(n, &used, &quota);
     c->alive_bytes = used > excluded ? used - excluded : 0;
+    n->disk->space.was_unsettled = true; /* a whole compaction can fit between two measurements of the space */
     c->is_unsettled = false;
 }
 

@@ -66,8 +66,8 @@ struct node_space {
     int64_t keys;           /* live keys at the last measurement */
     bool has_deletes;       /* keys were deleted after full_rev */
     bool is_second_wait;    /* full_rev was moved past those deletes */
-    bool was_unsettled;     /* compaction.is_unsettled at the last measurement */
-    int64_t settled_ns;     /* the last measurement at which it was false */
+    bool was_unsettled;     /* compaction.is_unsettled at the last measurement, or since then */
+    int64_t settled_ns;     /* the last measurement at which compaction.is_unsettled was false */
     uint64_t looks;         /* the last seen value of wal_space.looks */
     uint64_t intake_bytes;  /* how many bytes of unapplied entries a follower accepts */
     uint64_t taken_bytes;   /* how many it has accepted */

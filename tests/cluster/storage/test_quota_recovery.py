@@ -6,17 +6,19 @@ import contextlib
 import clocks
 import h2raw
 import kv
+import pytest
 import servers
 from h2c import field, grpc_frame
 from rpcs import GRANT, REVOKE
-from storage.store_space import QUOTA_BYTES, QUOTA_FLAG, USED_UP, VALUE, accepts, has_logged
+from storage.store_space import QUOTA_BYTES, QUOTA_FLAG, USED_UP, VALUE, accepts, has_logged, stored_bytes
 from waiting import wait_until
 
 LEASE = 7
 NEARLY_STOPPED = 100_000  # raftd measures its space every 10 ms, which then takes longer than any wait of a test
 
 
-def test_a_member_that_frees_its_space_last_does_not_refuse_writes(raftd, tmp_path):
+@pytest.mark.parametrize("has_reclaimed", [False, True])
+def test_a_member_that_frees_its_space_last_does_not_refuse_writes(raftd, tmp_path, has_reclaimed):
     with contextlib.ExitStack() as stack:
         cluster = servers.Cluster(raftd, 3, tmp_path)
         for node in cluster:
@@ -34,10 +36,15 @@ def test_a_member_that_frees_its_space_last_does_not_refuse_writes(raftd, tmp_pa
         other, slow = cluster.followers()
         with h2raw.RawConnection(slow.client_port) as connection:
             with slow.clock.slowed(NEARLY_STOPPED):
+                slow.clock.advance(0.02)  # the next measurement happens now
+                assert connection.ping() and connection.ping()
                 other.call(kv.DELETE, field(1, b"data/") + field(2, kv.prefix_end(b"data/")))
                 wait_until("the other members accept a write", lambda: accepts(other, b"first"))
                 applied = other.counters()["applied_index"]
                 wait_until("the slow member applies it", lambda: slow.counters()["applied_index"] >= applied)
+                if has_reclaimed:  # the whole compaction then lies between two measurements
+                    with slow.clock.slowed(500):  # its pauses of 1 ms must end
+                        wait_until("the slow member reclaims the space", lambda: stored_bytes(slow) < QUOTA_BYTES // 2)
                 put = connection.open(kv.PUT, grpc_frame(kv.put_message(b"second", b"1")))
                 assert connection.ping() and connection.ping()
             assert connection.answer(put).text == ""
