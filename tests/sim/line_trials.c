@@ -405,21 +405,35 @@ static void block_two_leaders(struct trial *t)
     SIM_CHECK(!leases_find(node_leases(t->leader->node), KEPT_LEASE), "expiry: an abandoned lease outlasts a stuck leader");
 }
 
-/* An intact member can begin an election before the first reminder arrives. If a quorum is left, it must then return the lost write. */
-static bool has_escaped_by_election(const struct trial *t, const struct sim_member *m, mvcc_rev revision, unsigned stopped)
+/* A reverted voter stops, unless an election reaches it before the first reminder does. */
+static bool has_escaped_by_election(const struct trial *t, const struct sim_member *m)
 {
-    bool has_quorum = 2 * stopped < t->cluster->count;
+    return m->node && status_of(m).hard.term > t->term;
+}
 
-    if (!m->node || status_of(m).hard.term <= t->term)
-        return false;
-    return !has_quorum || mvcc_revision(m->store) >= revision;
+static unsigned count_stopped(const struct cluster *c)
+{
+    unsigned stopped = 0;
+
+    for (const struct sim_member *m = c->members; m < c->members + c->count; m++)
+        stopped += m->is_gone;
+    return stopped;
+}
+
+/* While a quorum is left, a voter that has escaped catches up like any other. That may take a snapshot, with repeated chunks. */
+static void await_lost_write(struct trial *t, const struct sim_member *m, mvcc_rev revision)
+{
+    for (unsigned i = 0; m->node && mvcc_revision(m->store) < revision && 2 * count_stopped(t->cluster) < t->cluster->count; i++) {
+        SIM_ASSERT(i < SETTLE_TICKS, "progress: reverted member %u lacks an acknowledged write after %u ticks", m->number, i);
+        pass_ticks(t, 1);
+    }
 }
 
 /* Nothing is elected or committed before they return. A majority may stay away until the leader has stepped down. */
 static void revert_followers(struct trial *t)
 {
     struct cluster *c = t->cluster;
-    unsigned count = (unsigned)world_between(c->world, 1, c->count - 1), stopped = 0;
+    unsigned count = (unsigned)world_between(c->world, 1, c->count - 1), stopped;
     struct sim_member *victims[WORLD_NODES_MAX];
     struct commit_mark marks[WORLD_NODES_MAX];
     struct disk *wals[WORLD_NODES_MAX];
@@ -444,11 +458,12 @@ static void revert_followers(struct trial *t)
         member_start(victims[i]);
     pass_ticks(t, ELECTION_TICKS / 2);
     for (unsigned i = 0; i < count; i++)
-        stopped += victims[i]->is_gone;
-    for (unsigned i = 0; i < count; i++)
-        SIM_CHECK(victims[i]->is_gone || has_escaped_by_election(t, victims[i], revision, stopped),
-                  "reverted: member %u has lost entries, and keeps running", victims[i]->number);
+        SIM_CHECK(victims[i]->is_gone || has_escaped_by_election(t, victims[i]), "reverted: member %u has lost entries, and keeps running",
+                  victims[i]->number);
+    stopped = count_stopped(c);
     SIM_CHECK(!stopped || !verdict_of(t->leader).is_ok, "verdict: the leader reports OK with %u reverted voters", stopped);
+    for (unsigned i = 0; i < count; i++)
+        await_lost_write(t, victims[i], revision);
 }
 
 /* ---- runs ---- */
