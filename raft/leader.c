@@ -3,7 +3,7 @@
 #include "common/planted.h"
 #include "raft/internal.h"
 
-/* A probe is repeated with every heartbeat and may be rejected, so larger entries wait until an empty one has been accepted. */
+/* A probe may be repeated or rejected, so larger entries wait until an empty one has been accepted. */
 #define PROBE_BYTES_MAX 1024u
 
 /*
@@ -375,17 +375,19 @@ void raft_on_heartbeat_response(struct raft *r, const struct raft_message *m)
 {
     int slot = raft_slot(r, m->from);
     struct progress *p;
-    bool may_be_lost;
+    bool is_sending, may_be_lost;
 
     if (r->role != RAFT_LEADER || slot < 0)
         return;
     p = &r->progress[slot];
     raft_progress_heard(p);
     raft_note_fitness(r, p, m);
-    if (!PLANTED(probe_never_repeated))
+    /* Heartbeats overtake bulk data, so the probe may still be queued behind it. */
+    is_sending = raft_get_link(r, m->from).is_sending;
+    if ((!is_sending || PLANTED(probe_carries_bulk)) && !PLANTED(probe_never_repeated))
         p->paused = false;
     /* It lives, but an answer was lost: let one append through, its answer tells where the follower stands. */
-    may_be_lost = p->state == RAFT_REPLICATE && p->match < raft_log_last(&r->log) && !raft_get_link(r, m->from).is_sending;
+    may_be_lost = p->state == RAFT_REPLICATE && p->match < raft_log_last(&r->log) && !is_sending;
     if (may_be_lost && raft_progress_is_full(p, &r->options))
         raft_progress_free_inflight(p, &r->options, p->inflight[p->inflight_from].last);
     if (may_be_lost && p->next > raft_log_last(&r->log))

@@ -156,6 +156,57 @@ static void acknowledged_appends_free_their_bytes(void **state)
     cluster_fini(&c);
 }
 
+static struct raft_link get_link(void *arg, raft_id id)
+{
+    (void)id;
+    return *(const struct raft_link *)arg;
+}
+
+/* Returns how many appends the leader sends to member 2 after a heartbeat response of that member. */
+static unsigned count_repeated_probes(struct raft *r)
+{
+    const struct raft_message response = {.type = RAFT_MSG_HEARTBEAT_RESPONSE, .from = 2, .to = 1, .term = 1};
+    struct raft_ready ready;
+    unsigned count = 0;
+
+    assert_int_equal(raft_step(r, &response), ST_OK);
+    while (raft_ready(r, &ready)) {
+        for (size_t i = 0; i < ready.message_count; i++)
+            count += ready.messages[i].type == RAFT_MSG_APPEND && ready.messages[i].to == 2;
+        raft_advance(r);
+    }
+    return count;
+}
+
+/* Heartbeats overtake bulk data, so their responses do not show that a probe is lost. */
+static void a_probe_is_not_repeated_behind_bulk_data(void **state)
+{
+    const struct raft_message vote = {.type = RAFT_MSG_VOTE_RESPONSE, .from = 2, .to = 1, .term = 1};
+    struct raft_link link = {.is_reliable = true, .is_sending = true};
+    struct raft_options options = {.id = 1,
+                                   .conf = {.voters = {1, 2, 3}, .voter_count = 3},
+                                   .election_ticks = 10,
+                                   .heartbeat_ticks = 1,
+                                   .link_fn = get_link,
+                                   .link_arg = &link,
+                                   .random_seed = 1,
+                                   .message_bytes_max = 1 << 20,
+                                   .inflight_messages_max = 16,
+                                   .inflight_bytes_max = 1 << 20,
+                                   .uncommitted_bytes_max = 4096};
+    struct raft *r = raft_new(&options);
+
+    (void)state;
+    raft_campaign(r);
+    store_all(r);
+    assert_int_equal(raft_step(r, &vote), ST_OK);
+    store_all(r);
+    assert_int_equal(count_repeated_probes(r), 0);
+    link.is_sending = false;
+    assert_int_equal(count_repeated_probes(r), 1);
+    raft_free(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -163,6 +214,7 @@ int main(void)
         cmocka_unit_test(what_is_not_committed_is_bounded_over_terms),
         cmocka_unit_test(what_is_on_its_way_to_a_silent_follower_is_bounded),
         cmocka_unit_test(acknowledged_appends_free_their_bytes),
+        cmocka_unit_test(a_probe_is_not_repeated_behind_bulk_data),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
