@@ -7,6 +7,7 @@
  */
 #include "fsd/cache/state.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/growth.h"
@@ -52,43 +53,36 @@ static struct ino *parent_and_name(struct fs *fs, struct slice key, struct buf *
     return ino_find(&fs->table, VIEW_PLAIN, INO_DIR, parent);
 }
 
-/* The directory with this prefix, if the kernel knows it. */
-static struct ino *known_dir(struct fs *fs, struct slice prefix)
+static bool is_in_kernel(const struct ino *dir)
 {
-    struct ino *dir = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, prefix);
-
-    return dir && (dir->lookups || dir->id == INO_ROOT) ? dir : NULL;
+    return dir && (dir->lookups || dir->id == INO_ROOT);
 }
 
-static struct ino *dir_of_value(struct fs *fs, struct slice key)
+/* The directory that has the key's name. */
+static struct ino *dir_of_key(struct fs *fs, struct slice key)
 {
-    struct buf prefix = {0};
-    struct ino *dir;
+    CLEANUP(buf_fini) struct buf prefix = {0};
 
     buf_append_slice(&prefix, key);
-    buf_append_byte(&prefix, '/');
-    dir = known_dir(fs, buf_slice(&prefix));
-    buf_fini(&prefix);
-    return dir;
+    if (!slice_ends_with_slash(key))
+        buf_append_byte(&prefix, '/');
+    return ino_find(&fs->table, VIEW_PLAIN, INO_DIR, buf_slice(&prefix));
 }
 
+/* A directory that the kernel has forgotten keeps its inode and its listing while something holds it. */
 static void expire_name(struct fs *fs, struct slice key, bool listing)
 {
-    struct buf name = {0};
-    struct ino *parent = parent_and_name(fs, key, &name), *dir;
-    bool is_dir = slice_ends_with_slash(key);
+    CLEANUP(buf_fini) struct buf name = {0};
+    struct ino *parent = parent_and_name(fs, key, &name), *dir = dir_of_key(fs, key);
 
-    dir = is_dir ? known_dir(fs, key) : dir_of_value(fs, key);
-    if (parent && (parent->lookups || parent->id == INO_ROOT)) {
-        tell_name(&fs->teller, parent, buf_slice(&name), dir != NULL);
-        if (listing)
-            tell_listing(&fs->teller, parent);
-    }
-    if (dir) /* The key's own value has a name in the directory of the same name. */
-        tell_name(&fs->teller, dir, slice_of_text(is_dir ? "%empty" : "%value"), false);
+    if (is_in_kernel(parent))
+        tell_name(&fs->teller, parent, buf_slice(&name), is_in_kernel(dir));
+    if (parent && listing)
+        tell_listing(&fs->teller, parent);
+    if (is_in_kernel(dir)) /* The key's own value has a name in the directory of the same name. */
+        tell_name(&fs->teller, dir, slice_of_text(slice_ends_with_slash(key) ? "%empty" : "%value"), false);
     if (dir && listing)
         tell_listing(&fs->teller, dir);
-    buf_fini(&name);
 }
 
 void state_name_changed(struct fs *fs, struct slice key)
@@ -724,9 +718,9 @@ static void reach_inodes(struct fs *fs, const Mvccpb__Event *e, bool removes)
 /* Returns whether kv is the marker that a mkdir in the plain tree has written, so that the kernel has the name already. */
 static bool is_own_marker(struct fs *fs, const Mvccpb__KeyValue *kv)
 {
-    const struct ino *dir = kv_is_empty_marker(kv) ? known_dir(fs, slice_of(kv->key.data, kv->key.len)) : NULL;
+    const struct ino *dir = kv_is_empty_marker(kv) ? dir_of_key(fs, slice_of(kv->key.data, kv->key.len)) : NULL;
 
-    return dir && dir->creator_pid && dir->known && dir->create_rev == kv->mod_revision;
+    return is_in_kernel(dir) && dir->creator_pid && dir->known && dir->create_rev == kv->mod_revision;
 }
 
 void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)

@@ -347,3 +347,28 @@ def test_a_cached_listing_brings_no_deleted_file_back(proxy, mount_on, keys):
         assert not os.path.exists(mount.linearizable("f"))
         with pytest.raises(FileNotFoundError):
             os.chmod(mount.at("f"), 0o600)
+
+
+@pytest.mark.parametrize("key", [b"d/new/", b"d/new/f"])
+def test_a_listing_gets_a_name_that_came_after_the_kernel_forgot_its_directory(alone, mount_on, keys, clock, key):
+    """The inotify event of the creation of d makes the kernel forget d, and a later event that still waits keeps its inode."""
+    with CountingProxy(alone.client_port, clock) as far, CountingProxy(far.port, clock) as near:
+        mount = mount_on(None, "inotify", source=near.url)
+        mount.wait_idle()
+
+        def wait_for_events():
+            mount.wait_idle(ignore=["inotify"])
+
+        with far.holding(containing=b"second pause") as wait_for_second:  # the event of a directory without a marker needs a request
+            with near.holding(containing=b"first pause") as wait_for_first:
+                for put in b"first pause/f", b"d/a", b"d/b", b"second pause/f":
+                    keys.put(put, b"")
+                wait_for_first()
+                os.listdir(mount.at("d"))
+                keys.delete(b"d/b")
+                wait_for_events()
+                assert os.listdir(mount.at("d")) == ["a"]
+            wait_for_second()
+            keys.put(key, b"")
+            wait_for_events()
+            assert sorted(os.listdir(mount.at("d"))) == ["a", "new"]
