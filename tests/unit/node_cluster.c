@@ -191,6 +191,7 @@ void node_cluster_start(struct node_cluster *c, unsigned number)
                              .dir = &m->dir,
                              .tick_ns = TICK_NS,
                              .election_ticks = cluster->election_ticks ? cluster->election_ticks : ELECTION_TICKS,
+                             .retention = {.time_ns = cluster->retention_ns},
                              .random_seed = rng_next(&c->rng),
                              .message_bytes_max = 4096,
                              .inflight_messages_max = 8,

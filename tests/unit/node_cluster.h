@@ -69,6 +69,7 @@ struct node_cluster {
     unsigned lost_percent, repeated_percent; /* of all messages */
     bool in_order;
     unsigned election_ticks;                 /* of members that are started from now on; 0: few */
+    int64_t retention_ns;                    /* of members that are started from now on; 0: they keep all history */
     unsigned trip_steps;                     /* messages arrive in one of so many steps, in_order; 0: in each */
     unsigned job_steps;                      /* of each member's storage thread in a step of time, at most */
     bool cut[NODES];                         /* off from all others */

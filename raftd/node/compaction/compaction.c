@@ -153,12 +153,12 @@ static bool read_time(void *store, mvcc_rev rev, int64_t *ret_time_ns)
     return mvcc_revision_time(store, rev, ret_time_ns) == ST_OK;
 }
 
-/* Only the leader proposes the result, so the others do not read the history. */
+/* Only the leader proposes the result, so the others do not read the history. An unsettled clock may have an outdated correction. */
 static mvcc_rev retention_revision(struct node *n, int64_t *ret_next_ns)
 {
     struct retention *r = &n->compaction->retention;
     struct mvcc *store = n->state.store;
-    bool reads = n->now_ns >= r->next_ns && r->time_ns && n->last_status.role == RAFT_LEADER;
+    bool reads = n->now_ns >= r->next_ns && r->time_ns && n->last_status.role == RAFT_LEADER && n->clocks->is_settled;
     struct retention_history history = {
         .wall_ns = reads ? clocks_now(n) : 0, .compact_rev = mvcc_compact_revision(store), .time_fn = read_time, .arg = store};
 

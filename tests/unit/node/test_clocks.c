@@ -178,6 +178,32 @@ static void a_member_that_is_down_is_remembered_and_not_waited_for(void **state)
     node_cluster_fini(&c);
 }
 
+static void a_leader_whose_clock_is_set_right_keeps_recent_history(void **state)
+{
+    const int64_t search_ns = 3 * NS_PER_S; /* after a start, the leader looks for expired history at each tenth of the retention */
+    struct member_node *leader;
+    int64_t started_ns;
+
+    (void)state;
+    begin();
+    node_cluster_write(&c, 100);
+    node_cluster_converge(&c);
+    c.retention_ns = 10 * search_ns;
+    started_ns = c.now_ns;
+    node_cluster_upgrade(&c, LEVEL_NOW);
+    leader = &c.nodes[node_cluster_elect(&c)];
+    leader->ahead_ns = -HOUR;
+    wait_for(started_ns + search_ns - 20 * MS - c.now_ns);
+    assert_true(leader->told_ahead_ns < 0);
+    leader->ahead_ns = 0;
+    c.lost_percent = 100; /* the search comes before the responses of the other clocks */
+    wait_for(40 * MS);
+    c.lost_percent = 0;
+    wait_for(search_ns);
+    assert_true(mvcc_compact_revision(leader->store) <= 0);
+    node_cluster_fini(&c);
+}
+
 static void on_added(void *arg, enum status st, struct slice answer)
 {
     (void)answer;
@@ -229,6 +255,7 @@ int main(void)
         cmocka_unit_test(a_member_whose_clock_is_wrong_writes_at_the_right_time),
         cmocka_unit_test(the_first_write_after_a_start_has_the_right_time),
         cmocka_unit_test(a_member_that_is_down_is_remembered_and_not_waited_for),
+        cmocka_unit_test(a_leader_whose_clock_is_set_right_keeps_recent_history),
         cmocka_unit_test(replicas_cannot_outvote_the_clocks_of_the_voters),
     };
 
