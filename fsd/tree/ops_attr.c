@@ -198,7 +198,7 @@ static void reply_attr(struct op *op, bool keep)
         grown = watched_file_keeps_pin(op, &a) ? NULL : page_cache_note_size(op, (uint64_t)a.st_size);
         a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
     }
-    if (keep && !op->fh && sized_reply_attr(op, grown, &a)) /* with a handle, the kernel needs the size for a seek */
+    if (keep && !op->fh && sized_reply_attr(op, stores_modes ? NULL : grown, &a)) /* with a handle, the kernel needs the size for a seek */
         return;
     if (stores_modes)
         op->ino->has_unsent_modes = false;

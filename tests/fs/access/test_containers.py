@@ -15,11 +15,12 @@ pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 
 
 @pytest.fixture
-def apart(raftfs, store, prefix, tmp_path):
-    """A mount whose callers have no process ID."""
+def apart(request, raftfs, store, prefix, tmp_path):
+    """A mount whose callers have no process ID. The parameter is a list of further options."""
     (program := tmp_path / "apart").write_text(f'#!/bin/sh\nexec unshare --pid --fork --kill-child {raftfs} "$@"\n')
     program.chmod(0o755)
-    with mounts.Mount(str(program), store.leader().client_url, [f"prefix={prefix}", "allow_other", PATIENT]) as mount:
+    options = [f"prefix={prefix}", "allow_other", PATIENT, *getattr(request, "param", [])]
+    with mounts.Mount(str(program), store.leader().client_url, options) as mount:
         yield mount
 
 
@@ -61,3 +62,14 @@ def test_a_chmod_reaches_a_bound_file_that_was_overwritten(store, mount_on, ther
         mount.wait_idle(ignore=SOON)
         assert run_as_user(mount, "printf er >> bound") == ""
     assert keys.get(b"f") == b"newer"
+
+
+@pytest.mark.parametrize("apart", [["inotify"]], indirect=True, ids=["inotify"])
+@pytest.mark.parametrize(("before", "after"), [(666, 600), (600, 666)])
+def test_a_chmod_reaches_an_open_bound_file_below_linearizable_that_has_grown(apart, there, before, after):
+    sh(f"printf one > f; chmod {before} f", cwd=there.path)
+    with bound(apart, ".linearizable/f") as path, open(path, "rb") as reader:
+        assert reader.read() == b"one"
+        sh(f"chmod {after} f; printf two >> f", cwd=there.path)
+        apart.wait_idle()
+        assert ("Permission denied" in run_as_user(apart, "true >> bound")) == (after == 600)
