@@ -106,7 +106,8 @@ struct ino {
     struct blob *witness;     /* a directory: a key that it had when it was last listed (parent_marker.c), or NULL */
     bool is_value;            /* of a file that tells events: its name is %value */
     struct listing *listing;  /* a directory: what stands for it (listing_cache.h) */
-    uint32_t listing_readers; /* those who have it open and read through the kernel's cache */
+    uint32_t open_dirs;       /* a directory: the number of its handles */
+    uint32_t listing_readers; /* those of them that read through the kernel's cache */
     bool looked_up;           /* somebody has looked a name in it up, since it was last read */
     struct read_reuse read_reuse; /* below .linearizable/ */
     uint64_t notice;          /* the last one about it: until it is delivered, the kernel may believe an older size */

@@ -228,6 +228,13 @@ static void take_file(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__K
     ino_release(&fs->table, now); /* what nobody uses goes */
 }
 
+static bool is_unopened_directory_of_view(const struct fs *fs, const struct ino *i)
+{
+    if (i->kind != INO_DIR || i->view->local)
+        return false;
+    return !fs_is_top(fs, i) && !i->open_dirs;
+}
+
 static void on_attr(struct op *op, enum status st, struct slice answer)
 {
     struct fs *fs = op->fs;
@@ -262,7 +269,7 @@ static void on_attr(struct op *op, enum status st, struct slice answer)
     /* The kernel looks the name up again. But fstat(2) has none: who has it open hears of what he has. */
     if (i->identity.is_replaced || (watched_file_is(fs, i) && !i->view->local))
         op->resolving.found(op, i); /* this may be the fstat(2) in opendir(3), or precede an open that needs the kernel's one retry */
-    else if ((i->removed && !ino_is_open(i)) || (i->kind == INO_DIR && !kv && !i->view->local && !fs_is_top(fs, i)))
+    else if ((i->removed && !ino_is_open(i)) || (!kv && is_unopened_directory_of_view(fs, i)))
         op_fail(op, ESTALE);
     else
         op->resolving.found(op, i);

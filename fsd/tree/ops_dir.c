@@ -98,6 +98,7 @@ static void dir_close(struct fs *fs, struct open_dir *open)
 
     LIST_REMOVE(open, link);
     dir_take(d, NULL);
+    d->ino->open_dirs--;
     d->ino->listing_readers -= d->cached;
     ino_release(&fs->table, d->ino);
     free(d->seen);
@@ -142,6 +143,7 @@ void tree_open_listing(fuse_req_t req, struct ino *i, struct fuse_file_info *fi,
      * would be looked up.
      */
     fi->cache_readdir = d->cached = (i->view->rev || (i->view->local && fs_watch_is_up(fs))) && !(kept && kept->count > INODES_RUN);
+    i->open_dirs++;
     i->listing_readers += d->cached;
     dir_take(d, kept);
     fi->keep_cache = d->cached && d->listing && state_is_invalidated(fs, i);

@@ -6,6 +6,7 @@ import stat
 
 import pytest
 from conftest import sh, wait_until
+from tree.descriptors import opened
 
 
 def mode_of(directory):
@@ -28,6 +29,15 @@ def test_a_removed_directory_keeps_its_mode(here, there, private, change, is_loc
     sh(change, cwd=here.path if is_local else there.linearizable(""))
     here.wait_idle(ignore=["delayed-invalidations"])
     assert mode_of(private) == 0o700
+
+
+@pytest.mark.parametrize("change", ["rmdir d", "mv d e", "rmdir d && touch d"])
+def test_a_removed_directory_that_is_open_below_linearizable_keeps_its_mode(here, there, private, change):
+    with opened(here.linearizable("d"), os.O_RDONLY) as fd:
+        sh(change, cwd=there.linearizable(""))
+        assert mode_of(fd) == 0o700
+        assert not os.path.isdir(here.linearizable("d"))
+        assert mode_of(fd) == 0o700
 
 
 def test_an_implicit_successor_has_the_default_mode(here, keys, private):
