@@ -67,6 +67,11 @@ void growth_postpone(const struct fs *fs, struct ino *i, const struct ino *named
         i->lacks_own_append |= open_file_of(fs, named) != NULL;
 }
 
+bool growth_admits_cached_reader(const struct fs *fs, const struct ino *i)
+{
+    return !i->is_postponed || loop_now_ns(fs->loop) - i->unnamed_ns < FRESH_NS;
+}
+
 bool growth_delays_stat(const struct op *op)
 {
     const struct ino *i = op->ino;

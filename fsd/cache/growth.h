@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Passes appended data to the readers of an inode. While the kernel may have too large a size for new readers (fsd/inode/page_reads.h), an
- * append is postponed: the inode is retired, and gets the data a second after its last open.
+ * append is postponed: the inode is retired, and gets the data a second after the last open that uses its pages.
  */
 #ifndef FSD_CACHE_GROWTH_H
 #define FSD_CACHE_GROWTH_H
@@ -17,6 +17,8 @@ void growth_apply(struct fs *fs, struct ino *i, struct blob *value, int64_t rev)
 bool growth_is_postponed(const struct fs *fs, const struct ino *i);
 /* Postpones an append for the readers of i. named is the inode that has the file's name. */
 void growth_postpone(const struct fs *fs, struct ino *i, const struct ino *named);
+/* Returns whether a new reader may use the pages of a retired inode. Each one prolongs the wait of a postponed append. */
+bool growth_admits_cached_reader(const struct fs *fs, const struct ino *i);
 /* Returns whether a getattr has to wait for a postponed append, because a local program may know that its write has returned. */
 bool growth_delays_stat(const struct op *op);
 /* Gives a postponed inode its appends, if that is safe by now. Returns whether it did. */

@@ -55,6 +55,8 @@ static enum open_how judge_open(const struct fs *fs, const struct ino *i, int fl
 /* An inode without a name and without writers keeps its content, apart from appended data. */
 static bool joins_retired_readers(const struct fs *fs, const struct ino *i, int flags)
 {
+    if (!growth_admits_cached_reader(fs, i))
+        return false;
     return !i->linked && !i->file && i->value && !opening_changes(flags) && !fs->options.inotify &&
            (i->follows || notifier_is_done(fs->teller.notifier, i->grown));
 }

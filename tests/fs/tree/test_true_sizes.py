@@ -181,6 +181,15 @@ def test_a_read_after_an_extension_ends_within_its_page(store, mount_on, keys, c
         assert read_ahead_of(mount, fd) == LINE + LOG[:5000]
 
 
+def test_overlapping_opens_do_not_postpone_an_append_for_ever(postponed, clock):
+    _, fd = postponed
+    with contextlib.ExitStack() as stack:
+        for _ in range(10):
+            clock.advance(0.3)
+            stack.callback(os.close, again := os.open(f"/proc/self/fd/{fd}", os.O_RDONLY))
+        assert [os.pread(reader, 2 * len(LOG), 0) for reader in (fd, again)] == [LINE + LOG] * 2
+
+
 @pytest.mark.parametrize("view", ["", ".linearizable/"])
 @pytest.mark.parametrize("later", ["true", "rm log", "mv log log.1"])
 def test_a_local_append_reaches_new_readers_before_their_next_read(mount, view, later):
