@@ -19,6 +19,7 @@
 
 #define CONNECTIONS "/sys/fs/fuse/connections"
 #define GUARD_NAME "guard" /* not "raftfs", so that killing raftfs by name spares the guard */
+#define LEAVE_PAUSE_S_MAX 64 /* at boot, D-Bus can start after the mount; the pauses between the attempts double up to this */
 
 /* Mounts a detached fusectl, which root can do where it is not mounted, as in many containers. */
 static int open_connections(void)
@@ -60,15 +61,37 @@ void guard_abort(const struct guard *g)
         log_warning("mount.abort_failed", "cannot abort the FUSE connection: %s; if callers hang, run umount -f", strerror(errno));
 }
 
-/* PDEATHSIG arrives when the forking thread exits, even if another thread keeps the process alive. */
-static void guard_main(const struct guard *g, pid_t parent, const char *unit, const char *dir)
+/* Returns whether the parent has ended within the time. timeout may be NULL. */
+static bool wait_for_death(pid_t parent, const struct timespec *timeout)
 {
-    bool has_aborted;
     sigset_t death;
     siginfo_t info = {0};
 
     sigemptyset(&death);
     sigaddset(&death, SIGUSR1);
+    return sigtimedwait(&death, &info, timeout) == SIGUSR1 && info.si_pid == parent;
+}
+
+/* Returns when the parent has ended. */
+static void watch_parent(pid_t parent, const char *unit)
+{
+    for (time_t pause_s = 1; *unit && !mount_unit_leave(); pause_s *= 2) {
+        if (pause_s > LEAVE_PAUSE_S_MAX) {
+            mount_unit_warn_inside(unit);
+            break;
+        }
+        if (wait_for_death(parent, &(struct timespec){.tv_sec = pause_s}))
+            return;
+    }
+    while (!wait_for_death(parent, NULL))
+        continue;
+}
+
+/* PDEATHSIG arrives when the forking thread exits, even if another thread keeps the process alive. */
+static void guard_main(const struct guard *g, pid_t parent, const char *unit, const char *dir)
+{
+    bool has_aborted;
+
     prctl(PR_SET_PDEATHSIG, SIGUSR1);
     prctl(PR_SET_NAME, GUARD_NAME);
     if (strlen(program_invocation_name) >= strlen(GUARD_NAME))
@@ -77,12 +100,8 @@ static void guard_main(const struct guard *g, pid_t parent, const char *unit, co
     setsid();
     dup2(g->abort_fd, STDIN_FILENO);
     closefrom(STDIN_FILENO + 1);
-    if (chdir("/") == 0 && getppid() == parent) {
-        if (*unit)
-            mount_unit_leave(unit);
-        while (sigwaitinfo(&death, &info) != SIGUSR1 || info.si_pid != parent)
-            continue;
-    }
+    if (chdir("/") == 0 && getppid() == parent)
+        watch_parent(parent, unit);
     has_aborted = g->abort_fd >= 0 && write(STDIN_FILENO, "1", 1) == 1;
     if (*unit)
         mount_unit_restart(unit, dir);

@@ -37,7 +37,7 @@ bool mount_unit_find(char ret_name[MOUNT_UNIT_NAME_BYTES])
     return is_found;
 }
 
-void mount_unit_leave(const char *name)
+bool mount_unit_leave(void)
 {
     char pid[NUMBER_BYTES], scope[sizeof SCOPE_FORMAT + NUMBER_BYTES];
     /* Without default dependencies, a shutdown does not wait for the scope, which ends with the mount. */
@@ -51,8 +51,11 @@ void mount_unit_leave(const char *name)
 
     snprintf(pid, sizeof pid, "%d", getpid());
     snprintf(scope, sizeof scope, SCOPE_FORMAT, getpid());
-    if (subprocess_run_quietly(argv))
-        return;
+    return subprocess_run_quietly(argv);
+}
+
+void mount_unit_warn_inside(const char *name)
+{
     openlog("raftfs", LOG_PID, LOG_DAEMON);
     syslog(LOG_WARNING, "cannot move the guard to a scope of its own, which needs D-Bus; after systemctl kill, restart %s by hand", name);
 }

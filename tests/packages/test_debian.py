@@ -346,7 +346,10 @@ def test_an_upgrade_names_the_sync_units_that_it_stops(machine):
 
 def test_a_mount_returns_after_its_whole_unit_is_killed(machine):
     guards = "systemctl list-units --plain --no-legend 'raftfs-guard-*'"
-    machine.run(f"{install_command()}\nsystemctl start raftd mnt-raftfs.mount\necho kept >/mnt/raftfs/file")
+    machine.run(f"{install_command()}\nsystemctl stop mnt-raftfs.mount dbus.socket dbus.service")  # as at boot, D-Bus starts late
+    machine.run("systemctl start raftd mnt-raftfs.mount\necho kept >/mnt/raftfs/file")
+    machine.wait_for("grep sigtimedwait /proc/$(pgrep -x guard)/wchan")
+    machine.run("systemctl start dbus.service")
     for _ in range(2):
         machine.wait_for("grep raftfs-guard /proc/$(pgrep -x guard)/cgroup")
         pid = machine.run("pgrep -x raftfs").strip()
