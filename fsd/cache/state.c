@@ -90,7 +90,16 @@ void state_name_changed(struct fs *fs, struct slice key)
     expire_name(fs, key, true);
 }
 
-/* A lookup can find a new directory before its event. The listing of its parent then still lacks it. */
+/* Returns the deepest directory above the key whose parent may have an inode. Hashing each deeper one would take quadratic time. */
+static struct slice deepest_directory(const struct fs *fs, struct slice key)
+{
+    struct slice root = buf_slice(&fs->root), dir = ns_parent(key, root);
+
+    while (dir.len > root.len && ns_parent(dir, root).len > fs->table.dir_key_bytes_max)
+        dir = ns_parent(dir, root);
+    return dir;
+}
+
 static void check_listed(struct fs *fs, struct slice dir, int64_t rev)
 {
     struct slice above = ns_parent(dir, buf_slice(&fs->root));
@@ -105,30 +114,35 @@ static void check_listed(struct fs *fs, struct slice dir, int64_t rev)
         tell_listing(&fs->teller, parent);
 }
 
+/* A response can show a new key, or a directory above it, before its event. Older listings then still lack the new directories. */
+static void check_path_listed(struct fs *fs, struct slice key, int64_t rev)
+{
+    struct slice root = buf_slice(&fs->root);
+
+    if (key.len > root.len && slice_ends_with_slash(key))
+        check_listed(fs, key, rev);
+    for (struct slice dir = deepest_directory(fs, key); dir.len > root.len; dir = ns_parent(dir, root))
+        check_listed(fs, dir, rev);
+}
+
 /*
  * The directories above a key that came or went, which it may have brought or taken with it. A directory that is known to be there
  * was not brought; one that has a marker does not go without it.
  */
 static void directories_changed(struct fs *fs, struct slice key, bool came, int64_t rev)
 {
-    struct slice root = buf_slice(&fs->root), dir = ns_parent(key, root);
+    struct slice root = buf_slice(&fs->root);
 
-    while (dir.len > root.len && ns_parent(dir, root).len > fs->table.dir_key_bytes_max)
-        dir = ns_parent(dir, root); /* neither it nor its parent has an inode, and hashing each level would take quadratic time */
-    while (dir.len > root.len) {
+    for (struct slice dir = deepest_directory(fs, key); dir.len > root.len; dir = ns_parent(dir, root)) {
         struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, dir);
         bool is_ahead = i && i->known && i->attributes_rev >= rev;
-        if (came && is_ahead) {
-            check_listed(fs, dir, rev);
-            dir = ns_parent(dir, root);
+        if (came && is_ahead)
             continue;
-        }
         if (i && i->known && (came || i->marked))
             return;
         if (i)
             i->known = came && fs_watch_is_up(fs); /* otherwise nothing would report its replacement */
         state_name_changed(fs, dir);
-        dir = ns_parent(dir, root);
     }
 }
 
@@ -143,6 +157,7 @@ static void state_key_changed(struct fs *fs, struct slice key, int64_t rev)
     note_names(fs, key, rev);
     state_name_changed(fs, key);
     directories_changed(fs, key, true, rev);
+    check_path_listed(fs, key, rev);
 }
 
 /* ---- files ---- */
@@ -746,6 +761,8 @@ void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
         state_key_changed(fs, key, kv->mod_revision);
     } else {
         note_names(fs, key, kv->mod_revision);
+        if (came)
+            check_path_listed(fs, key, kv->mod_revision);
         if ((marker && !came) || (replaced && !i))
             state_name_changed(fs, key); /* %empty came or went, or a listing has the inode number of the old file */
     }

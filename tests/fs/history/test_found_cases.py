@@ -321,20 +321,57 @@ def test_a_chmod_is_seen_although_an_open_has_overtaken_its_event(proxy, mount_o
     assert size_and_mode(mount.at("f")) == (1, 0o600)
 
 
-def test_a_listing_gets_a_directory_whose_lookup_has_overtaken_its_event(raftd, mount_on, tmp_path, clock):
-    """A rename without a response holds the events back."""
+@pytest.fixture
+def lagging(raftd, mount_on, prefix, tmp_path, clock):
+    """Yields a mount with an empty directory d, another mount, the keys, and a context manager that holds the events back."""
     with servers.Node(raftd, tmp_path) as node, CountingProxy(node.client_port, clock) as proxy:
         mount, other = mount_on(None, source=proxy.url, clock=clock), mount_on(node)
         sh("mkdir d slow; printf 'a long upload' >slow/f", cwd=other.path)
         mount.wait_idle()
-        assert os.listdir(mount.at("d")) == []
-        with concurrent.futures.ThreadPoolExecutor(1) as pool, clock.slowed(), proxy.holding(containing=b"a long upload") as wait_held:
-            pool.submit(os.rename, mount.at("slow/f"), mount.at("slow/g"))
-            wait_held()
-            os.mkdir(other.at("d/new"))
-            assert os.path.isdir(mount.at("d/new"))
+
+        @contextlib.contextmanager
+        def without_events():
+            """The events wait for the response to a rename."""
+            with concurrent.futures.ThreadPoolExecutor(1) as pool, clock.slowed(), proxy.holding(containing=b"a long upload") as wait_held:
+                pool.submit(os.rename, mount.at("slow/f"), mount.at("slow/g"))
+                wait_held()
+                yield
+            mount.wait_idle()
+
+        with contextlib.closing(Keys(node, prefix.encode())) as keys:
+            yield mount, other, keys, without_events
+
+
+def test_a_listing_gets_a_directory_whose_lookup_has_overtaken_its_event(lagging):
+    mount, other, _, without_events = lagging
+    assert os.listdir(mount.at("d")) == []
+    with without_events():
+        os.mkdir(other.at("d/new"))
+        assert os.path.isdir(mount.at("d/new"))
+    assert os.listdir(mount.at("d")) == ["new"]
+
+
+@pytest.mark.parametrize("path", ["d/new/f", "d/new/below/f"])
+def test_a_listing_gets_the_directory_of_a_file_that_was_read_before_its_event(lagging, path):
+    mount, _, keys, without_events = lagging
+    assert os.listdir(mount.at("d")) == []
+    with without_events():
+        keys.put(path.encode(), b"1")
+        assert read(mount.at(path)) == b"1"
+    assert os.listdir(mount.at("d")) == ["new"]
+
+
+def test_a_listing_gets_a_local_directory_whose_marker_has_returned(lagging):
+    mount, _, keys, without_events = lagging
+    os.mkdir(mount.at("d/new"))
+    with opened(mount.at("d/new")):
+        keys.delete(b"d/new/")
         mount.wait_idle()
-        assert os.listdir(mount.at("d")) == ["new"]
+        assert os.listdir(mount.at("d")) == []
+        with without_events():
+            keys.put(b"d/new/", b"")
+            assert os.path.isdir(mount.at("d/new"))
+    assert os.listdir(mount.at("d")) == ["new"]
 
 
 def test_a_cached_listing_brings_no_deleted_file_back(proxy, mount_on, keys):
