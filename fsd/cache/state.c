@@ -747,6 +747,7 @@ void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
     bool gone = e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
     bool came = !gone && kv->create_revision == kv->mod_revision;
     bool marker = slice_ends_with_slash(key);
+    bool may_change_empty_name = marker && !(came && kv_is_empty_marker(kv));
     bool ours = (i && i->create_rev == kv->create_revision && i->mod_rev >= kv->mod_revision) || is_own_marker(fs, kv);
 
     if (!slice_has_prefix(key, buf_slice(&fs->root)))
@@ -763,7 +764,7 @@ void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
         note_names(fs, key, kv->mod_revision);
         if (came)
             check_path_listed(fs, key, kv->mod_revision);
-        if ((marker && !came) || (replaced && !i))
+        if (may_change_empty_name || (replaced && !i))
             state_name_changed(fs, key); /* %empty came or went, or a listing has the inode number of the old file */
     }
     if (!marker && (gone || came))

@@ -374,6 +374,17 @@ def test_a_listing_gets_a_local_directory_whose_marker_has_returned(lagging):
     assert os.listdir(mount.at("d")) == ["new"]
 
 
+def test_a_listing_gets_a_marker_with_a_value_that_was_read_before_its_event(lagging):
+    mount, _, keys, without_events = lagging
+    keys.put(b"e/f", b"")
+    mount.wait_idle()
+    assert os.listdir(mount.at("e")) == ["f"]
+    with without_events():
+        keys.put(b"e/", b"1")
+        assert read(mount.at("e/%empty")) == b"1"
+    assert sorted(os.listdir(mount.at("e"))) == ["%empty", "f"]
+
+
 def test_a_cached_listing_brings_no_deleted_file_back(proxy, mount_on, keys):
     keys.put(b"f", b"1")
     mount = mount_on(proxy)
