@@ -315,16 +315,25 @@ void attr_directory_of(const struct fs *fs, struct slice file, struct buf *ret_p
     buf_append_slice(ret_prefix, ns_parent(file, buf_slice(&fs->root)));
 }
 
+/* A lookup may have found a new file before its event. dir may be NULL. */
+static void drop_older_listing(struct fs *fs, struct ino *dir, int64_t rev)
+{
+    if (dir && dir->listing && dir->listing->rev < rev)
+        tell_listing(&fs->teller, dir);
+}
+
 /* Other etcd clients write no stamps, so the file's event sets the time. A mount's stamp would have the same revision. */
 void attr_on_entry(struct fs *fs, const Mvccpb__KeyValue *file)
 {
     CLEANUP(buf_fini) struct buf prefix = {0};
     struct ino *dir;
 
+    buf_append(&prefix, file->key.data, file->key.len);
+    buf_append_byte(&prefix, '/'); /* the file is %value there, also if that directory is not known to exist */
+    drop_older_listing(fs, ino_find(&fs->table, VIEW_PLAIN, INO_DIR, buf_slice(&prefix)), file->mod_revision);
     attr_directory_of(fs, slice_of(file->key.data, file->key.len), &prefix);
     dir = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, buf_slice(&prefix));
-    if (dir && dir->listing && dir->listing->rev < file->mod_revision)
-        tell_listing(&fs->teller, dir); /* also if a lookup has found the file before this event */
+    drop_older_listing(fs, dir, file->mod_revision);
     if (!dir || dir->mod_rev >= file->mod_revision)
         return;
     set_dir_time(dir, file->mod_revision, attr_commit_ns(fs, file));

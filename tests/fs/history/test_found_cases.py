@@ -385,6 +385,22 @@ def test_a_listing_gets_a_marker_with_a_value_that_was_read_before_its_event(lag
     assert sorted(os.listdir(mount.at("e"))) == ["%empty", "f"]
 
 
+def test_a_listing_gets_the_value_of_its_directory_that_was_seen_before_its_event(lagging):
+    """After a deletion, the mount does not know whether a directory without a marker still exists."""
+    mount, _, keys, without_events = lagging
+    for key in b"e/f", b"e/g":
+        keys.put(key, b"")
+    mount.wait_idle()
+    with opened(mount.at("e")) as directory:
+        keys.delete(b"e/g")
+        mount.wait_idle()
+        assert os.listdir(directory) == ["f"]
+        with without_events():
+            keys.put(b"e", b"1")
+            os.stat("%value", dir_fd=directory)
+        assert sorted(os.listdir(mount.at("e"))) == ["%value", "f"]
+
+
 def test_a_cached_listing_brings_no_deleted_file_back(proxy, mount_on, keys):
     keys.put(b"f", b"1")
     mount = mount_on(proxy)
