@@ -312,7 +312,13 @@ static void confirm_pinned_size(const struct fh *fh)
         i->kernel_size.most = i->pin->value->len;
 }
 
-static void note_pages(const struct fh *owner, uint64_t end)
+/* A short read sets the kernel's size to the end of its data. If it starts beyond the content, that size is still too large. */
+static bool corrects_size(const struct fh *owner, const struct page_read_case *c)
+{
+    return c->offset <= size_of(owner) && c->offset + c->bytes > size_of(owner);
+}
+
+static void note_pages(const struct fh *owner, const struct page_read_case *c)
 {
     struct ino *i = owner->ino;
     bool caches_newest = owner->cached && i->linked && owner->rev == i->mod_rev;
@@ -320,10 +326,10 @@ static void note_pages(const struct fh *owner, uint64_t end)
     /* The open of a cached reader has dropped the pages of older revisions. */
     i->page_rev = caches_newest ? owner->rev : 0;
     i->has_pages = true;
-    if (end <= size_of(owner))
+    if (c->offset + c->bytes <= size_of(owner))
         return;
     size_range_include(&i->kernel_size, size_of(owner));
-    if (owner->cached && is_undisturbed(owner))
+    if (owner->cached && is_undisturbed(owner) && corrects_size(owner, c))
         i->kernel_size.most = size_of(owner);
 }
 
@@ -380,8 +386,8 @@ bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t siz
     if (fh->ino->pin)
         watched_file_read_pages(fh, c.offset);
     owner.fh = (uintptr_t)page_owner(fh);
-    note_pages(fh_of(&owner), c.offset + c.bytes);
-    if (c.offset + c.bytes > size_of(fh_of(&owner)) || fh->ino->kernel_size.most <= size_of(fh_of(&owner)))
+    note_pages(fh_of(&owner), &c);
+    if (corrects_size(fh_of(&owner), &c) || fh->ino->kernel_size.most <= size_of(fh_of(&owner)))
         end_shrinking(fs, fh->ino);
     share_pages(fh->ino);
     content = fh->ino->pin ? fh->ino->pin->value : coming_content(fh_of(&owner));

@@ -146,6 +146,28 @@ def test_a_postponed_append_outlasts_its_file(there, postponed, clock, later):
     assert os.pread(fd, 2 * len(LOG), 0) == LINE + LOG
 
 
+def test_a_sendfile_beyond_the_end_cuts_no_later_append(store, mount_on, keys, clock):
+    """The kernel takes the offset of an empty READ for the size, which is then still too large."""
+    keys.put(b"log", 2 * LOG)
+    mount = mount_on(store.leader(), clock=clock)
+    mount.wait_idle()
+    os.stat(mount.at("log"))
+    keys.put(b"log", LINE)
+    mount.wait_idle()
+    with contextlib.ExitStack() as stack, clock.slowed(), open(os.memfd_create("copy"), "rb") as copy:
+        for _ in range(2):
+            stack.callback(os.close, fd := os.open(mount.at("log"), os.O_RDONLY))
+        with contextlib.suppress(OSError):  # raftfs may refuse the page read
+            os.sendfile(copy.fileno(), fd, 2 * mmap.PAGESIZE, 1)
+        keys.put(b"log", LINE + LOG)
+        mount.wait_idle(ignore=["delayed-invalidations"])
+        try:
+            sent = os.sendfile(copy.fileno(), fd, 0, 2 * len(LOG))
+        except OSError:  # a program then falls back to read(2)
+            sent = len(os.pread(fd, 2 * len(LOG), 0))
+        assert sent in (len(LINE), len(LINE + LOG))
+
+
 def read_ahead_of(mount, fd):
     """Reads in a thread that preempts raftfs, so that each reply wakes it before raftfs sends the next one."""
 
