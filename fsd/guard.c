@@ -18,7 +18,7 @@
 #include "fsd/mount_unit.h"
 
 #define CONNECTIONS "/sys/fs/fuse/connections"
-#define GUARD_NAME "guard" /* not "raftfs", so that killing raftfs by name spares the guard */
+#define GUARD_NAME "guard"   /* not "raftfs", so that killing raftfs by name spares the guard */
 #define LEAVE_PAUSE_S_MAX 64 /* at boot, D-Bus can start after the mount; the pauses between the attempts double up to this */
 
 /* Mounts a detached fusectl, which root can do where it is not mounted, as in many containers. */
