@@ -4,13 +4,33 @@
 #include "fsd/cache/state.h"
 #include "fsd/cache/torn.h"
 
-/* Attribute events also arrive on their own watch. They are applied here too, because a watch reader may see this copy first. */
+/* Applies the batch's file events from index `first` up to revision rev. Returns the index of the next one. */
+static size_t apply_files(struct fs *fs, const struct watch_batch *b, size_t first, int64_t rev)
+{
+    size_t end = first;
+
+    while (end < b->file_count && b->files[end]->kv->mod_revision <= rev)
+        end++;
+    state_on_events(fs, b->files + first, end - first, b->is_cut && end == b->file_count);
+    return end;
+}
+
+/*
+ * Attribute events also arrive on their own watch. They are applied here too, because a watch reader may see this copy first. Each one
+ * follows the content of its revision, because an inode that keeps overwritten content must not get a later mode.
+ */
 static void on_events(struct fs *fs, const struct watch_batch *b)
 {
-    for (size_t n = 0; n < b->count; n++)
-        if (event_is_of_attributes(b->events[n]) && !b->events[n]->kv->part)
-            attr_on_event(fs, b->events[n]);
-    state_on_events(fs, b->files, b->file_count, b->is_cut);
+    size_t next_file = 0;
+
+    for (size_t n = 0; n < b->count; n++) {
+        const Mvccpb__Event *e = b->events[n];
+        if (!event_is_of_attributes(e) || e->kv->part)
+            continue;
+        next_file = apply_files(fs, b, next_file, e->kv->mod_revision);
+        attr_on_event(fs, e);
+    }
+    apply_files(fs, b, next_file, INT64_MAX);
     if (!b->cut_rev)
         (void)torn_request_progress(fs);
 }

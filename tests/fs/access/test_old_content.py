@@ -10,6 +10,7 @@ from access.half_watch import HalfWatch
 from access.local_users import run_as_user
 from bind_mounts import bind_mount
 from conftest import read, sh
+from relays import Relay
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 
@@ -43,6 +44,20 @@ def test_a_local_change_of_attributes_shows_no_secret_beside_a_reader(store, mou
         assert run_as_user(mount, f"cat {target}") == "public\n"
         os.unlink(mount.at("f"))
         assert "secret" not in run_as_user(mount, f"cat {target}")
+
+
+@pytest.mark.parametrize("change", ["chmod 644 f", "chown 2001 f"])
+def test_a_later_mode_in_the_same_watch_response_shows_no_secret(store, mount_on, there, change):
+    """A watch that resumes gets both revisions at once, as does a mount that is slow."""
+    with Relay(store.leader().client_port) as relay:
+        mount = mount_on(None, "allow_other", source=relay.url)
+        with bound_secret(mount) as target, open(mount.at("f"), "rb"):
+            relay.is_refusing = True
+            relay.cut()
+            sh(f"echo public >f; {change}", cwd=there.linearizable())
+            relay.is_refusing = False
+            mount.wait_idle(ignore=["delayed-invalidations"])
+            assert "secret" not in run_as_user(mount, f"cat {target}")
 
 
 @pytest.mark.parametrize("is_removed", [False, True])
