@@ -245,7 +245,7 @@ void raft_on_vote_response(struct raft *r, const struct raft_message *m)
     bool fits = (r->role == RAFT_PRE_CANDIDATE && m->type == RAFT_MSG_PRE_VOTE_RESPONSE) ||
                 (r->role == RAFT_CANDIDATE && m->type == RAFT_MSG_VOTE_RESPONSE);
     raft_id source;
-    bool gives_way, has_lost;
+    bool gives_way, has_lost, has_asked;
 
     if (m->from == r->gone)
         r->gone = 0; /* it has started anew */
@@ -260,6 +260,7 @@ void raft_on_vote_response(struct raft *r, const struct raft_message *m)
     if (m->reject)
         raft_note_newer_log(r, m);
     source = r->role == RAFT_PRE_CANDIDATE ? raft_pull_source(r) : 0;
+    has_asked = source == r->pull.from;
     gives_way = r->gives_way;
     has_lost = !gives_way && needs_the_dead(r);
     /* Not at once if another may have won: a later term would depose it before it is heard. */
@@ -276,5 +277,5 @@ void raft_on_vote_response(struct raft *r, const struct raft_message *m)
         ask_again_within(r, (r->options.election_ticks + 1) / 2);
     }
     if (source)
-        raft_pull(r, source);
+        raft_pull(r, source, has_asked);
 }

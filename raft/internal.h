@@ -332,7 +332,8 @@ void raft_place_kept_proposals(struct raft *r);
 void raft_note_newer_log(struct raft *r, const struct raft_message *m);
 /* Whose log to fetch: 0 if nobody's is newer, or no quorum answered. */
 raft_id raft_pull_source(const struct raft *r);
-void raft_pull(struct raft *r, raft_id from);
+/* has_asked: this round of pre-votes has already sent the request, and a second one would bring the entries twice. */
+void raft_pull(struct raft *r, raft_id from, bool has_asked);
 void raft_on_late_pull_response(struct raft *r, const struct raft_message *m);
 void raft_on_pull(struct raft *r, const struct raft_message *m);
 void raft_on_pull_response(struct raft *r, const struct raft_message *m);

@@ -65,10 +65,14 @@ static void ask(struct raft *r, raft_id from, raft_index behind)
     m->log_term = raft_log_term(&r->log, behind);
 }
 
-void raft_pull(struct raft *r, raft_id from)
+void raft_pull(struct raft *r, raft_id from, bool has_asked)
 {
     if (!may_pull(r))
         return;
+    if (has_asked) {
+        r->pull.from = from; /* losing the round has cleared it */
+        return;
+    }
     raft_trace(r, "%llx is connected to a quorum; fetching missing entries from %llx", (unsigned long long)r->options.id,
                (unsigned long long)from);
     ask(r, from, raft_log_last(&r->log));

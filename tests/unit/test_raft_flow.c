@@ -207,6 +207,50 @@ static void a_probe_is_not_repeated_behind_bulk_data(void **state)
     raft_free(r);
 }
 
+/* Returns how often member 1 requests entries after another member has rejected its pre-vote with a newer log. */
+static unsigned count_pulls(struct raft *r, raft_id from)
+{
+    const struct raft_message rejection = {
+        .type = RAFT_MSG_PRE_VOTE_RESPONSE, .from = from, .to = 1, .term = 1, .reject = true, .index = 5, .log_term = 1};
+    struct raft_ready ready;
+    unsigned count = 0;
+
+    assert_int_equal(raft_step(r, &rejection), ST_OK);
+    while (raft_ready(r, &ready)) {
+        for (size_t i = 0; i < ready.message_count; i++)
+            count += ready.messages[i].type == RAFT_MSG_PULL;
+        raft_advance(r);
+    }
+    return count;
+}
+
+static void each_round_of_pre_votes_requests_missing_entries_once(void **state)
+{
+    struct raft_options options = {.id = 1,
+                                   .conf = {.voters = {1, 2, 3, 4, 5}, .voter_count = 5},
+                                   .election_ticks = 10,
+                                   .heartbeat_ticks = 1,
+                                   .pre_vote = true,
+                                   .pull_log = true,
+                                   .random_seed = 1,
+                                   .message_bytes_max = 1 << 20,
+                                   .inflight_messages_max = 16,
+                                   .inflight_bytes_max = 1 << 20,
+                                   .uncommitted_bytes_max = 4096};
+    struct raft *r = raft_new(&options);
+
+    (void)state;
+    assert_int_equal(raft_step(r, &(struct raft_message){.type = RAFT_MSG_HEARTBEAT, .from = 5, .to = 1, .term = 1}), ST_OK);
+    for (unsigned round = 0; round < 2; round++) {
+        raft_campaign(r);
+        store_all(r);
+        assert_int_equal(count_pulls(r, 2), 0);
+        assert_int_equal(count_pulls(r, 3), 1);
+        assert_int_equal(count_pulls(r, 4), 0);
+    }
+    raft_free(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -215,6 +259,7 @@ int main(void)
         cmocka_unit_test(what_is_on_its_way_to_a_silent_follower_is_bounded),
         cmocka_unit_test(acknowledged_appends_free_their_bytes),
         cmocka_unit_test(a_probe_is_not_repeated_behind_bulk_data),
+        cmocka_unit_test(each_round_of_pre_votes_requests_missing_entries_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
