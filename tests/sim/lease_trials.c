@@ -57,11 +57,21 @@ static bool is_serving(const struct sim_member *m)
     return member_is_awake(m) && member_is_in(m);
 }
 
+/* Like a client with a list of endpoints, it tries the next member if one is down. Returns any member if none serves. */
+static struct sim_member *draw_endpoint(struct cluster *c)
+{
+    struct sim_member *m = cluster_draw(c);
+
+    for (unsigned i = 1; i < c->count && !is_serving(m); i++)
+        m = &c->members[(m->number + 1) % c->count];
+    return m;
+}
+
 /* Lets one tick pass. A keep-alive that is due is sent at every tick, until one is acknowledged. */
 static void step(struct trial *t)
 {
     struct world *w = &t->run->world;
-    struct sim_member *m = cluster_draw(&t->run->cluster);
+    struct sim_member *m = draw_endpoint(&t->run->cluster);
 
     if (w->now_ns >= t->renew_ns && is_serving(m)) {
         t->pending += node_request_lease(m->node, LEASE_RENEW, t->id, member_now(m) + 2 * w->tick_ns, on_renewed, t, NULL) == ST_OK;
