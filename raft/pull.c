@@ -98,13 +98,16 @@ static void ask_lower(struct raft *r, const struct raft_message *m)
 
 /*
  * On a slow link the election can end before the response has arrived. Keeping its entries saves the leader from sending them again.
- * They only extend the log and are not acknowledged, so the term of the message does not matter.
+ * They only extend the log and are not acknowledged, so the term of the message does not matter. The commit index comes with them:
+ * a member with two membership changes in its log must know that the first is committed, or it could win with an outdated quorum.
  */
 void raft_on_late_pull_response(struct raft *r, const struct raft_message *m)
 {
+    raft_index last_new = m->index + m->entry_count;
+
     if (r->options.pull_log && r->role == RAFT_FOLLOWER && !m->reject && raft_entries_make_sense(m) &&
-        m->index == raft_log_last(&r->log) && m->log_term == raft_log_last_term(&r->log))
-        raft_merge_entries(r, m);
+        m->index == raft_log_last(&r->log) && m->log_term == raft_log_last_term(&r->log) && raft_merge_entries(r, m))
+        raft_commit_to(r, m->commit < last_new ? m->commit : last_new);
 }
 
 void raft_on_pull_response(struct raft *r, const struct raft_message *m)

@@ -296,7 +296,7 @@ static void a_response_after_the_election_only_extends_the_log(void **state)
     hear(late, "333");
     raft_get_status(c.nodes[0].raft, &st);
     assert_int_equal(st.last, 5);
-    assert_int_equal(st.hard.commit, 0);
+    assert_int_equal(st.hard.commit, 4); /* without it, the member could campaign with an outdated configuration */
     assert_int_equal(st.leader, 3);
     cluster_fini(&c);
 }
