@@ -97,17 +97,28 @@ static void ask_lower(struct raft *r, const struct raft_message *m)
 }
 
 /*
- * On a slow link the election can end before the response has arrived. Keeping its entries saves the leader from sending them again.
- * They only extend the log and are not acknowledged, so the term of the message does not matter. The commit index comes with them:
- * a member with two membership changes in its log must know that the first is committed, or it could win with an outdated quorum.
+ * The commit index always comes with the entries. A member with two membership changes in its log must know that the first is
+ * committed, or it could win with an outdated quorum.
  */
-void raft_on_late_pull_response(struct raft *r, const struct raft_message *m)
+static bool take_entries(struct raft *r, const struct raft_message *m)
 {
     raft_index last_new = m->index + m->entry_count;
 
+    if (!raft_merge_entries(r, m))
+        return false;
+    raft_commit_to(r, m->commit < last_new ? m->commit : last_new);
+    return true;
+}
+
+/*
+ * On a slow link the election can end before the response has arrived. Keeping its entries saves the leader from sending them again.
+ * They only extend the log and are not acknowledged, so the term of the message does not matter.
+ */
+void raft_on_late_pull_response(struct raft *r, const struct raft_message *m)
+{
     if (r->options.pull_log && r->role == RAFT_FOLLOWER && !m->reject && raft_entries_make_sense(m) &&
-        m->index == raft_log_last(&r->log) && m->log_term == raft_log_last_term(&r->log) && raft_merge_entries(r, m))
-        raft_commit_to(r, m->commit < last_new ? m->commit : last_new);
+        m->index == raft_log_last(&r->log) && m->log_term == raft_log_last_term(&r->log))
+        take_entries(r, m);
 }
 
 void raft_on_pull_response(struct raft *r, const struct raft_message *m)
@@ -134,10 +145,9 @@ void raft_on_pull_response(struct raft *r, const struct raft_message *m)
             return;
         raft_become_follower(r, r->term + 1, 0);
     }
-    if (!raft_merge_entries(r, m))
+    if (!take_entries(r, m))
         return;
     r->election_elapsed = 0; /* it goes on well */
-    raft_commit_to(r, m->commit < last_new ? m->commit : last_new);
     if (is_newer(r, m->hint_index, m->hint_term))
         ask(r, m->from, raft_log_last(&r->log));
     else
