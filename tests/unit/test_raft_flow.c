@@ -162,17 +162,34 @@ static struct raft_link get_link(void *arg, raft_id id)
     return *(const struct raft_link *)arg;
 }
 
-/* Returns how many appends the leader sends to member 2 after a heartbeat response of that member. */
-static unsigned count_repeated_probes(struct raft *r)
+/* Returns the options of member 1, among the voters 1 to `voter_count`. */
+static struct raft_options first_member_options(unsigned voter_count)
 {
-    const struct raft_message response = {.type = RAFT_MSG_HEARTBEAT_RESPONSE, .from = 2, .to = 1, .term = 1};
+    struct raft_options options = {.id = 1,
+                                   .conf.voter_count = voter_count,
+                                   .election_ticks = 10,
+                                   .heartbeat_ticks = 1,
+                                   .random_seed = 1,
+                                   .message_bytes_max = 1 << 20,
+                                   .inflight_messages_max = 16,
+                                   .inflight_bytes_max = 1 << 20,
+                                   .uncommitted_bytes_max = 4096};
+
+    for (unsigned i = 0; i < voter_count; i++)
+        options.conf.voters[i] = i + 1;
+    return options;
+}
+
+/* Returns how many messages of a type the member sends to member 2 after it has received `m`. */
+static unsigned count_sent(struct raft *r, const struct raft_message *m, enum raft_message_type type)
+{
     struct raft_ready ready;
     unsigned count = 0;
 
-    assert_int_equal(raft_step(r, &response), ST_OK);
+    assert_int_equal(raft_step(r, m), ST_OK);
     while (raft_ready(r, &ready)) {
         for (size_t i = 0; i < ready.message_count; i++)
-            count += ready.messages[i].type == RAFT_MSG_APPEND && ready.messages[i].to == 2;
+            count += ready.messages[i].type == type && ready.messages[i].to == 2;
         raft_advance(r);
     }
     return count;
@@ -182,28 +199,22 @@ static unsigned count_repeated_probes(struct raft *r)
 static void a_probe_is_not_repeated_behind_bulk_data(void **state)
 {
     const struct raft_message vote = {.type = RAFT_MSG_VOTE_RESPONSE, .from = 2, .to = 1, .term = 1};
+    const struct raft_message response = {.type = RAFT_MSG_HEARTBEAT_RESPONSE, .from = 2, .to = 1, .term = 1};
     struct raft_link link = {.is_reliable = true, .is_sending = true};
-    struct raft_options options = {.id = 1,
-                                   .conf = {.voters = {1, 2, 3}, .voter_count = 3},
-                                   .election_ticks = 10,
-                                   .heartbeat_ticks = 1,
-                                   .link_fn = get_link,
-                                   .link_arg = &link,
-                                   .random_seed = 1,
-                                   .message_bytes_max = 1 << 20,
-                                   .inflight_messages_max = 16,
-                                   .inflight_bytes_max = 1 << 20,
-                                   .uncommitted_bytes_max = 4096};
-    struct raft *r = raft_new(&options);
+    struct raft_options options = first_member_options(3);
+    struct raft *r;
 
     (void)state;
+    options.link_fn = get_link;
+    options.link_arg = &link;
+    r = raft_new(&options);
     raft_campaign(r);
     store_all(r);
     assert_int_equal(raft_step(r, &vote), ST_OK);
     store_all(r);
-    assert_int_equal(count_repeated_probes(r), 0);
+    assert_int_equal(count_sent(r, &response, RAFT_MSG_APPEND), 0);
     link.is_sending = false;
-    assert_int_equal(count_repeated_probes(r), 1);
+    assert_int_equal(count_sent(r, &response, RAFT_MSG_APPEND), 1);
     raft_free(r);
 }
 
@@ -212,34 +223,18 @@ static unsigned count_pulls(struct raft *r, raft_id from)
 {
     const struct raft_message rejection = {
         .type = RAFT_MSG_PRE_VOTE_RESPONSE, .from = from, .to = 1, .term = 1, .reject = true, .index = 5, .log_term = 1};
-    struct raft_ready ready;
-    unsigned count = 0;
 
-    assert_int_equal(raft_step(r, &rejection), ST_OK);
-    while (raft_ready(r, &ready)) {
-        for (size_t i = 0; i < ready.message_count; i++)
-            count += ready.messages[i].type == RAFT_MSG_PULL;
-        raft_advance(r);
-    }
-    return count;
+    return count_sent(r, &rejection, RAFT_MSG_PULL);
 }
 
 static void each_round_of_pre_votes_requests_missing_entries_once(void **state)
 {
-    struct raft_options options = {.id = 1,
-                                   .conf = {.voters = {1, 2, 3, 4, 5}, .voter_count = 5},
-                                   .election_ticks = 10,
-                                   .heartbeat_ticks = 1,
-                                   .pre_vote = true,
-                                   .pull_log = true,
-                                   .random_seed = 1,
-                                   .message_bytes_max = 1 << 20,
-                                   .inflight_messages_max = 16,
-                                   .inflight_bytes_max = 1 << 20,
-                                   .uncommitted_bytes_max = 4096};
-    struct raft *r = raft_new(&options);
+    struct raft_options options = first_member_options(5);
+    struct raft *r;
 
     (void)state;
+    options.pre_vote = options.pull_log = true;
+    r = raft_new(&options);
     assert_int_equal(raft_step(r, &(struct raft_message){.type = RAFT_MSG_HEARTBEAT, .from = 5, .to = 1, .term = 1}), ST_OK);
     for (unsigned round = 0; round < 2; round++) {
         raft_campaign(r);
