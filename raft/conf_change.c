@@ -103,6 +103,19 @@ void raft_maybe_leave_joint(struct raft *r)
     raft_entry_unref(e);
 }
 
+void raft_commit_earlier_changes(struct raft *r)
+{
+    bool has_later_change = false;
+
+    for (raft_index i = raft_log_last(&r->log); i > r->log.commit; i--) {
+        if ((*raft_log_slot(&r->log, i))->type != RAFT_ENTRY_CONF)
+            continue;
+        if (has_later_change)
+            raft_commit_to(r, i);
+        has_later_change = true;
+    }
+}
+
 bool raft_may_campaign(const struct raft *r)
 {
     if (r->fitness != RAFT_FIT || raft_is_recovering(r) || r->term == RAFT_NUMBER_MAX)

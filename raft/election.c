@@ -121,6 +121,7 @@ static void decide(struct raft *r)
 
 void raft_start_election(struct raft *r, bool pre_vote, bool transfer)
 {
+    raft_commit_earlier_changes(r);
     if (!raft_may_campaign(r))
         return;
     if (pre_vote && r->role == RAFT_CANDIDATE) {

@@ -261,6 +261,11 @@ bool raft_may_change_conf(const struct raft *r);
 /* A leader may append it now: ST_OK, or why not. */
 enum status raft_judge_conf_entry(const struct raft *r, const struct raft_entry *e);
 void raft_maybe_leave_joint(struct raft *r);
+/*
+ * Commits the log up to its last but one membership change, which a leader had applied before it appended the last one. The commit index
+ * can be lower, for example after a crash, and a configuration that is two changes old may have a quorum of its own.
+ */
+void raft_commit_earlier_changes(struct raft *r);
 /* A voter that is fit to lead and applied every change it knows to be committed. */
 bool raft_may_campaign(const struct raft *r);
 /* election.c */

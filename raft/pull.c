@@ -96,10 +96,7 @@ static void ask_lower(struct raft *r, const struct raft_message *m)
         ask(r, m->from, behind);
 }
 
-/*
- * The commit index always comes with the entries. A member with two membership changes in its log must know that the first is
- * committed, or it could win with an outdated quorum.
- */
+/* Takes the commit index too, so that the member applies the membership changes among the entries. */
 static bool take_entries(struct raft *r, const struct raft_message *m)
 {
     raft_index last_new = m->index + m->entry_count;

@@ -355,6 +355,28 @@ static void nobody_campaigns_with_a_committed_change_unapplied(void **state)
     raft_entry_unref(e);
 }
 
+/* With the two removed members, member 3 would be a quorum of the first configuration. */
+static void a_lost_commit_index_elects_no_second_leader(void **state)
+{
+    (void)state;
+    begin(5, 5, 1);
+    cluster_isolate(&c, 3, true);
+    cluster_isolate(&c, 4, true);
+    change("r5");
+    change("r4");
+    cluster_crash(&c, 2);
+    c.nodes[2].hard.commit = 1;
+    cluster_restart(&c, 2);
+    for (unsigned from = 0; from < 5; from++)
+        for (unsigned to = 0; to < 5; to++)
+            c.cut[from][to] = (from < 2) != (to < 2);
+    assert_true(cluster_propose(&c, 0, "acknowledged"));
+    cluster_tick_all(&c, 100); /* fails if two members commit different entries */
+    assert_int_equal(cluster_leader(&c), 0);
+    assert_int_equal(cluster_conf(&c, 2)->voter_count, 4);
+    cluster_fini(&c);
+}
+
 static void a_read_is_answered_once_fewer_answers_are_enough(void **state)
 {
     (void)state;
@@ -560,6 +582,7 @@ int main(void)
         cmocka_unit_test(a_joint_configuration_needs_both_majorities_until_it_is_left),
         cmocka_unit_test(a_new_leader_leaves_the_joint_configuration_that_it_finds),
         cmocka_unit_test(nobody_campaigns_with_a_committed_change_unapplied),
+        cmocka_unit_test(a_lost_commit_index_elects_no_second_leader),
         cmocka_unit_test(a_read_is_answered_once_fewer_answers_are_enough),
         cmocka_unit_test(leadership_goes_to_voters_only_and_followers_pass_the_wish_on),
         cmocka_unit_test(a_transfer_that_does_not_come_to_pass_ends_after_an_election_timeout),
