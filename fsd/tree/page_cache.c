@@ -312,10 +312,16 @@ static void confirm_pinned_size(const struct fh *fh)
         i->kernel_size.most = i->pin->value->len;
 }
 
-/* A short read sets the kernel's size to the end of its data. If it starts beyond the content, that size is still too large. */
+/* The kernel takes the offset of such a read for the size, which is still too large, and ignores the short reads that are in flight. */
+static bool starts_beyond_end(const struct fh *fh, const struct page_read_case *c)
+{
+    return c->offset > size_of(fh);
+}
+
+/* A short read sets the kernel's size to the end of its data. */
 static bool corrects_size(const struct fh *owner, const struct page_read_case *c)
 {
-    return c->offset <= size_of(owner) && c->offset + c->bytes > size_of(owner);
+    return !starts_beyond_end(owner, c) && c->offset + c->bytes > size_of(owner);
 }
 
 static void note_pages(const struct fh *owner, const struct page_read_case *c)
@@ -378,7 +384,7 @@ bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t siz
         page_cache_settle(fs, fh);
         return false;
     }
-    c.is_exact = !fs->splices_pages || is_exact(fs, fh);
+    c.is_exact = !fs->splices_pages || (is_exact(fs, fh) && !starts_beyond_end(fh, &c));
     if (!page_reads_admit(&fh->pages, &c)) {
         fuse_reply_err(req, EINVAL);
         return true;

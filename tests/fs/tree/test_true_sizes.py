@@ -8,6 +8,7 @@ import mmap
 import os
 import subprocess
 import sys
+import threading
 
 import mounts
 import pytest
@@ -16,6 +17,7 @@ from call_counts import CountingProxy
 from conftest import PATIENT, meanwhile, read, rounds, sh, wait_until, write
 from stalls import blocked_invalidation
 from tree.containers import in_container
+from tree.descriptors import opened
 
 LOG, LINE = b"an old line..\n" * 1000, b"new line\n"
 NEW_READER_SECONDS = 1  # FRESH_NS in fsd/inode/fh.h
@@ -166,6 +168,29 @@ def test_a_sendfile_beyond_the_end_cuts_no_later_append(store, mount_on, keys, c
         except OSError:  # a program then falls back to read(2)
             sent = len(os.pread(fd, 2 * len(LOG), 0))
         assert sent in (len(LINE), len(LINE + LOG))
+
+
+def test_a_sendfile_beyond_the_end_gives_a_concurrent_one_no_zeros(mount, keys):
+    """Of two READs in flight, the kernel takes only the first reply for a new size."""
+    start = threading.Barrier(2)
+
+    def send(path, offset):
+        with open(os.memfd_create("copy"), "rb") as copy, opened(path, os.O_RDONLY) as fd:
+            start.wait()
+            try:
+                return os.sendfile(copy.fileno(), fd, offset, len(LOG))
+            except OSError:  # a program then falls back to read(2)
+                return len(os.pread(fd, len(LOG), offset))
+
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for number in range(rounds(20)):
+            name = f"log{number}"
+            keys.put(name.encode(), LOG)
+            mount.wait_idle(ignore=["delayed-invalidations"])
+            os.stat(mount.at(name))
+            keys.put(name.encode(), LINE)
+            mount.wait_idle(ignore=["delayed-invalidations"])
+            assert list(pool.map(send, 2 * [mount.at(name)], [0, 2 * mmap.PAGESIZE])) == [len(LINE), 0]
 
 
 def read_ahead_of(mount, fd):
