@@ -81,6 +81,11 @@ bool growth_delays_stat(const struct op *op)
     return has_new_cached_reader(op->fs, i) && loop_now_ns(op->fs->loop) - op->begun_ns < FRESH_NS;
 }
 
+bool growth_lacks_value(const struct ino *i)
+{
+    return i->is_postponed && i->heir && !i->heir->value;
+}
+
 void growth_save_last_append(const struct fs *fs, struct ino *i)
 {
     const struct ino *heir = i->heir;

@@ -21,6 +21,8 @@ void growth_postpone(const struct fs *fs, struct ino *i, const struct ino *named
 bool growth_admits_cached_reader(const struct fs *fs, const struct ino *i);
 /* Returns whether a getattr has to wait for a postponed append, because a local program may know that its write has returned. */
 bool growth_delays_stat(const struct op *op);
+/* Returns whether the data of a postponed append has to be read again, because it was evicted. */
+bool growth_lacks_value(const struct ino *i);
 /* Gives a postponed inode its appends, if that is safe by now. Returns whether it did. */
 bool growth_follow_heir(struct fs *fs, struct ino *i);
 /* Call it before the heir loses content that a postponed inode may still wait for. */

@@ -342,7 +342,7 @@ void op_find_attributes(struct op *op, void (*found)(struct op *op, struct ino *
 
 static void find_again(struct op *op)
 {
-    if (torn_is(op->fs, op->ino))
+    if (torn_is(op->fs, op->ino) || growth_lacks_value(op->ino))
         op_find_attributes(op, on_found);
     else
         on_found(op, op->ino);

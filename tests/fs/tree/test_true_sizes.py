@@ -21,6 +21,7 @@ from tree.descriptors import opened
 
 LOG, LINE = b"an old line..\n" * 1000, b"new line\n"
 NEW_READER_SECONDS = 1  # FRESH_NS in fsd/inode/fh.h
+VALUE_CACHE_MIB = 64  # VALUE_CACHE_BYTES_MAX in fsd/fs.h
 BUSY = ["requests", "invalidations", "delayed-invalidations"]
 
 MAP_AFTER_PAUSE = """
@@ -242,6 +243,24 @@ def test_overlapping_opens_do_not_postpone_an_append_for_ever(postponed, clock):
 def test_a_local_append_reaches_new_readers_before_their_next_read(mount, view, later):
     script = f"echo one >log; exec 3<log 4<log; echo two >>{view}log; {later}; cat <&3; wc -c <&4"
     assert subprocess.check_output(["sh", "-ec", script], cwd=mount.path) == b"one\ntwo\n8\n"
+
+
+def test_a_read_gets_a_local_append_that_was_evicted_while_it_waited(store, mount_on, keys, clock):
+    others = [f"others/{number}" for number in range(VALUE_CACHE_MIB + 2)]
+    for name in others:
+        keys.put(name.encode(), bytes(1 << 20))
+    mount = mount_on(store.leader(), clock=clock)
+    mount.wait_idle()
+    with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(1) as pool, clock.slowed():
+        write(mount.at("log"), LINE)
+        for _ in range(2):
+            fd = stack.enter_context(opened(mount.at("log"), os.O_RDONLY))
+        append(mount.at("log"), LINE)
+        reading = pool.submit(os.pread, fd, len(LOG), 0)
+        for name in others:
+            read(mount.at(name))
+        let_readers_age(clock)
+        assert reading.result() == 2 * LINE
 
 
 def run_readers(script, path, count):
