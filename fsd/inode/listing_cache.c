@@ -51,8 +51,11 @@ void listing_cache_account(struct listing_cache *k, struct listing *l)
         return;
     l->cached_bytes = l->bytes.cap + l->cap * sizeof *l->children + l->attributes_cap * sizeof *l->attributes;
     k->bytes += l->cached_bytes;
-    while (k->bytes > LISTING_CACHE_BYTES_MAX)
-        listing_cache_drop(k, TAILQ_FIRST(&k->listings)->dir);
+}
+
+struct ino *listing_cache_next_victim(const struct listing_cache *k)
+{
+    return k->bytes > LISTING_CACHE_BYTES_MAX ? TAILQ_FIRST(&k->listings)->dir : NULL;
 }
 
 struct listing *listing_cache_find(struct listing_cache *k, const struct ino *dir)

@@ -31,8 +31,10 @@ void listing_cache_init(struct listing_cache *k);
 struct listing *listing_cache_new_listing(struct listing_cache *k);
 /* Makes l the directory's current listing, and drops the previous one. */
 void listing_cache_insert(struct listing_cache *k, struct ino *dir, struct listing *l);
-/* Counts the memory of a listing that has finished loading, and evicts the least recently used ones if necessary. */
+/* Counts the memory of a listing that has finished loading. */
 void listing_cache_account(struct listing_cache *k, struct listing *l);
+/* Returns the directory whose listing the caller has to drop next, or NULL if the cache is within its limit. */
+struct ino *listing_cache_next_victim(const struct listing_cache *k);
 /* Returns the directory's current listing, which may still be loading, or NULL. Takes no reference. */
 struct listing *listing_cache_find(struct listing_cache *k, const struct ino *dir);
 /* Drops the directory's listing. Call it when a name is created or removed. */

@@ -279,6 +279,15 @@ void listing_fetch(struct op *op, struct listing *l, void (*done)(struct op *op,
     first_page(op);
 }
 
+/* The kernel's copy goes too, because only a cached listing shows whether it lacks a name that a response has brought before its event. */
+static void evict_listings(struct fs *fs)
+{
+    struct ino *dir;
+
+    while ((dir = listing_cache_next_victim(&fs->table.kept)))
+        tell_listing(&fs->teller, dir);
+}
+
 void listing_set_loaded(struct op *op)
 {
     struct fs *fs = op->fs;
@@ -289,5 +298,6 @@ void listing_set_loaded(struct op *op)
         listing_cache_drop(&fs->table.kept, l->dir);
     else
         listing_cache_account(&fs->table.kept, l);
+    evict_listings(fs);
     parent_marker_note_listing(op->parent, l);
 }

@@ -305,9 +305,9 @@ static void the_longest_unused_listings_make_room(void **state)
         listing_cache_account(&t.kept, l);
         listing_unref(l);
     }
-    assert_non_null(listing_cache_find(&t.kept, dirs[0]));
-    assert_null(listing_cache_find(&t.kept, dirs[1]));
-    assert_non_null(listing_cache_find(&t.kept, dirs[2]));
+    assert_ptr_equal(listing_cache_next_victim(&t.kept), dirs[1]);
+    listing_cache_drop(&t.kept, dirs[1]);
+    assert_null(listing_cache_next_victim(&t.kept));
     ino_table_fini(&t);
 }
 

@@ -361,6 +361,21 @@ def test_a_listing_gets_the_directory_of_a_file_that_was_read_before_its_event(l
     assert os.listdir(mount.at("d")) == ["new"]
 
 
+@pytest.mark.full
+def test_an_open_directory_whose_listing_was_evicted_gets_a_name_that_was_seen_before_its_event(lagging):
+    mount, _, keys, without_events = lagging
+    keys.put_all([b"large/%0250d" % number for number in range(280_000)])  # its listing exceeds LISTING_CACHE_BYTES_MAX
+    mount.wait_idle()
+    with opened(mount.at("d")) as directory:
+        assert os.listdir(directory) == []
+        with os.scandir(mount.at("large")) as entries:
+            next(entries)
+        with without_events():
+            keys.put(b"d/new/f", b"1")
+            assert read(mount.at("d/new/f")) == b"1"
+        assert os.listdir(directory) == ["new"]
+
+
 def test_a_listing_gets_a_local_directory_whose_marker_has_returned(lagging):
     mount, _, keys, without_events = lagging
     os.mkdir(mount.at("d/new"))
