@@ -230,10 +230,11 @@ def test_a_read_after_an_extension_ends_within_its_page(store, mount_on, keys, c
 
 
 def test_overlapping_opens_do_not_postpone_an_append_for_ever(postponed, clock):
-    _, fd = postponed
+    mount, fd = postponed
     with contextlib.ExitStack() as stack:
         for _ in range(10):
             clock.advance(0.3)
+            mount.pending()  # raftfs reads the clock once per loop iteration, and this request ends one
             stack.callback(os.close, again := os.open(f"/proc/self/fd/{fd}", os.O_RDONLY))
         assert [os.pread(reader, 2 * len(LOG), 0) for reader in (fd, again)] == [LINE + LOG] * 2
 
