@@ -12,7 +12,7 @@ bool page_reads_admit(struct page_reads *p, const struct page_read_case *c)
 
     if (c->is_stream)
         return false;
-    if (may_have_copied || c->is_exact || is_fault) {
+    if (may_have_copied || c->is_exact || (is_fault && !c->is_beyond_end)) {
         p->is_trusted = true; /* a refusal in the middle of a file would make some programs fail */
         return true;
     }

@@ -15,7 +15,7 @@
  *
  * A page fault cannot fall back, and its request looks the same. But the kernel asks three times for the page of a fault, and only twice
  * for that of a splice. So the third request for a page is always served. So is the request of a second thread, because the faults of
- * several threads interleave.
+ * several threads interleave. Neither rule applies beyond the end of the file, where a fault gets SIGBUS anyway.
  */
 #ifndef FSD_INODE_PAGE_READS_H
 #define FSD_INODE_PAGE_READS_H
@@ -58,6 +58,7 @@ struct page_read_case {
     int32_t pid;    /* of the calling thread */
     bool is_stream; /* the handle has no content at offsets */
     bool is_exact;  /* the kernel's size is the handle's or will be after a short read, and no other content is about to share the inode */
+    bool is_beyond_end;
 };
 
 /* Returns whether to serve the read, and updates the handle's state. */

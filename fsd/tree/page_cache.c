@@ -384,7 +384,8 @@ bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t siz
         page_cache_settle(fs, fh);
         return false;
     }
-    c.is_exact = !fs->splices_pages || (is_exact(fs, fh) && !starts_beyond_end(fh, &c));
+    c.is_beyond_end = starts_beyond_end(fh, &c);
+    c.is_exact = !fs->splices_pages || (is_exact(fs, fh) && !c.is_beyond_end);
     if (!page_reads_admit(&fh->pages, &c)) {
         fuse_reply_err(req, EINVAL);
         return true;

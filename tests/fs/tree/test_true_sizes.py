@@ -95,11 +95,11 @@ def test_an_append_that_overtakes_an_fstat_can_be_mapped(mount_on, proxy, keys):
         assert (program.stdout.read(), program.wait()) == (b"b'\\n'\n", 0)
 
 
-def map_without_fstat(fd, size):
+def map_without_fstat(fd, size, offset=0):
     """The kernel copies the mapping, so a page that would raise SIGBUS gives no data."""
     libc = ctypes.CDLL(None)
     libc.mmap.restype = ctypes.c_void_p
-    address = ctypes.c_void_p(libc.mmap(None, ctypes.c_size_t(size), mmap.PROT_READ, mmap.MAP_PRIVATE, fd, ctypes.c_long(0)))
+    address = ctypes.c_void_p(libc.mmap(None, ctypes.c_size_t(size), mmap.PROT_READ, mmap.MAP_PRIVATE, fd, ctypes.c_long(offset)))
     with open(os.memfd_create("copy"), "rb") as copy:
         libc.write(copy.fileno(), address, ctypes.c_size_t(size))
         libc.munmap(address, ctypes.c_size_t(size))
@@ -171,17 +171,23 @@ def test_a_sendfile_beyond_the_end_cuts_no_later_append(store, mount_on, keys, c
         assert sent in (len(LINE), len(LINE + LOG))
 
 
+def send_or_read(fd, offset):
+    """Returns the number of bytes."""
+    with open(os.memfd_create("copy"), "rb") as copy:
+        try:
+            return os.sendfile(copy.fileno(), fd, offset, len(LOG))
+        except OSError:  # a program then falls back to read(2)
+            return len(os.pread(fd, len(LOG), offset))
+
+
 def test_a_sendfile_beyond_the_end_gives_a_concurrent_one_no_zeros(mount, keys):
     """Of two READs in flight, the kernel takes only the first reply for a new size."""
     start = threading.Barrier(2)
 
     def send(path, offset):
-        with open(os.memfd_create("copy"), "rb") as copy, opened(path, os.O_RDONLY) as fd:
+        with opened(path, os.O_RDONLY) as fd:
             start.wait()
-            try:
-                return os.sendfile(copy.fileno(), fd, offset, len(LOG))
-            except OSError:  # a program then falls back to read(2)
-                return len(os.pread(fd, len(LOG), offset))
+            return send_or_read(fd, offset)
 
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         for number in range(rounds(20)):
@@ -192,6 +198,32 @@ def test_a_sendfile_beyond_the_end_gives_a_concurrent_one_no_zeros(mount, keys):
             keys.put(name.encode(), LINE)
             mount.wait_idle(ignore=["delayed-invalidations"])
             assert list(pool.map(send, 2 * [mount.at(name)], [0, 2 * mmap.PAGESIZE])) == [len(LINE), 0]
+
+
+def test_a_fault_beyond_the_end_gives_a_concurrent_sendfile_no_zeros(mount, keys):
+    """Each fault is further from the last one than the kernel reads around it."""
+    start, step = threading.Barrier(2), 128 << 10
+
+    def fault(fd):
+        for offset in range(7 * step, 0, -step):
+            assert map_without_fstat(fd, 1, offset) == b""
+            if offset == 7 * step:
+                start.wait()
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        for number in range(rounds(20)):
+            name = f"log{number}"
+            keys.put(name.encode(), bytes(8 * step))
+            mount.wait_idle(ignore=["delayed-invalidations"])
+            os.stat(mount.at(name))
+            keys.put(name.encode(), LINE)
+            mount.wait_idle(ignore=["delayed-invalidations"])
+            with opened(mount.at(name), os.O_RDONLY) as mapped, opened(mount.at(name), os.O_RDONLY) as fd:
+                faulting = pool.submit(fault, mapped)
+                start.wait()
+                sent = send_or_read(fd, 0)
+                faulting.result()
+            assert sent == len(LINE)
 
 
 def read_ahead_of(mount, fd):
