@@ -39,7 +39,8 @@ static inline void size_range_include(struct size_range *r, uint64_t size)
 
 /* The state of one handle. */
 struct page_reads {
-    bool is_trusted;           /* all its page reads are served: the kernel has its size, or its process has asked for that or mapped it */
+    bool is_trusted;           /* this module admits all its reads: the kernel has its size, or its process has asked for it or mapped it */
+    bool has_got_size;         /* a getattr for it has been answered, as before each read(2) of a shrinking inode */
     bool has_grown;            /* it has moved to a larger revision since the kernel's size was last extended for it */
     int64_t starting_until_ns; /* see page_cache_blocked_until(); 0: it has got going, or its open is still blocked */
     bool is_blocked;           /* its open waits for other handles */

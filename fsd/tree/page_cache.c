@@ -265,7 +265,7 @@ const struct fh *page_cache_note_size(struct op *op, uint64_t size)
             continue;
         if (settles_kernel_size(op, fh))
             i->kernel_size.most = size;
-        fh->pages.is_trusted = true;
+        fh->pages.is_trusted = fh->pages.has_got_size = true;
         if (fh->pages.has_grown || (size == size_of(fh) && has_outgrown_kernel(fh)))
             grown = fh;
         fh->pages.has_grown = false;
@@ -316,6 +316,14 @@ static void confirm_pinned_size(const struct fh *fh)
 static bool starts_beyond_end(const struct fh *fh, const struct page_read_case *c)
 {
     return c->offset > size_of(fh);
+}
+
+/* Returns whether a fault or a splice has skipped the end of a shrinking inode. A sequential reader corrects the size first. */
+static bool has_skipped_end(const struct fs *fs, const struct fh *fh, const struct page_read_case *c)
+{
+    if (!fs->splices_pages || fh->pages.has_got_size)
+        return false;
+    return c->is_beyond_end && fh->cached && fh->ino->is_shrinking;
 }
 
 /* A short read sets the kernel's size to the end of its data. */
@@ -386,7 +394,7 @@ bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t siz
     }
     c.is_beyond_end = starts_beyond_end(fh, &c);
     c.is_exact = !fs->splices_pages || (is_exact(fs, fh) && !c.is_beyond_end);
-    if (!page_reads_admit(&fh->pages, &c)) {
+    if (!page_reads_admit(&fh->pages, &c) || has_skipped_end(fs, fh, &c)) {
         fuse_reply_err(req, EINVAL);
         return true;
     }

@@ -200,12 +200,15 @@ def test_a_sendfile_beyond_the_end_gives_a_concurrent_one_no_zeros(mount, keys):
             assert list(pool.map(send, 2 * [mount.at(name)], [0, 2 * mmap.PAGESIZE])) == [len(LINE), 0]
 
 
-def test_a_fault_beyond_the_end_gives_a_concurrent_sendfile_no_zeros(mount, keys):
+@pytest.mark.parametrize("has_read", [False, True])
+def test_a_fault_beyond_the_end_gives_a_concurrent_sendfile_no_zeros(mount, keys, has_read):
     """Each fault is further from the last one than the kernel reads around it."""
     start, step = threading.Barrier(2), 128 << 10
 
     def fault(fd):
-        for offset in range(7 * step, 0, -step):
+        if has_read:
+            assert map_without_fstat(fd, 1) == b"x"
+        for offset in range(7 * step, 2 * step, -step):
             assert map_without_fstat(fd, 1, offset) == b""
             if offset == 7 * step:
                 start.wait()
@@ -216,12 +219,12 @@ def test_a_fault_beyond_the_end_gives_a_concurrent_sendfile_no_zeros(mount, keys
             keys.put(name.encode(), bytes(8 * step))
             mount.wait_idle(ignore=["delayed-invalidations"])
             os.stat(mount.at(name))
-            keys.put(name.encode(), LINE)
+            keys.put(name.encode(), 2 * step * b"x" + LINE)
             mount.wait_idle(ignore=["delayed-invalidations"])
             with opened(mount.at(name), os.O_RDONLY) as mapped, opened(mount.at(name), os.O_RDONLY) as fd:
                 faulting = pool.submit(fault, mapped)
                 start.wait()
-                sent = send_or_read(fd, 0)
+                sent = send_or_read(fd, 2 * step)
                 faulting.result()
             assert sent == len(LINE)
 
