@@ -189,12 +189,27 @@ static void write_large_values(struct trial *t)
     settle(t, VALUES, SETTLE_TICKS, "a keep-alive");
 }
 
+/* A member can have applied a value whose acknowledgement is still on its way. After its crash, the leader must send that value again. */
+static unsigned count_unacknowledged(const struct trial *t, const struct sim_member *m)
+{
+    const struct raft *raft = t->leader->node->raft;
+    struct raft_progress progress;
+    unsigned values = 0;
+
+    INVARIANT(raft_get_progress(raft, status_of(m).id, &progress) == ST_OK);
+    for (raft_index i = progress.match + 1; i <= status_of(t->leader).last; i++) {
+        const struct raft_entry *e = raft_entry_at(raft, i);
+        values += e && e->len >= t->value_bytes;
+    }
+    return values;
+}
+
 /* The member gets the values that it has missed from the log, or all values in a snapshot. */
 static void catch_up(struct trial *t)
 {
     struct sim_member *m = draw_follower(t);
     bool needs_snapshot = world_chance(m->world, 500);
-    unsigned values = needs_snapshot ? 2 * VALUES : VALUES;
+    unsigned values = needs_snapshot ? 2 * VALUES : VALUES + count_unacknowledged(t, m);
 
     lines_stop(t->cluster);
     member_crash(m, MEMBER_KILLED);
