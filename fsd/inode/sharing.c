@@ -49,11 +49,11 @@ static bool is_same_caller(const struct open_retry *a, const struct open_retry *
 
 /*
  * Removes the expired entries and the one that r replaces. Then adds r, unless `limit` entries remain. While there is space, an expired
- * entry stays for a while, because its thread may be waiting for the store.
+ * entry stays for a while, because its thread may be waiting for the store or for a lock.
  */
 static bool add_retry(struct open_retries *s, const struct open_retry *r, unsigned limit, int64_t now_ns)
 {
-    int64_t expired_ns = s->count < OPEN_RETRIES_MAX / 4 ? now_ns - DIVERTED_RETRY_NS : now_ns;
+    int64_t expired_ns = s->count < OPEN_RETRIES_MAX / 4 ? now_ns - QUEUED_RETRY_NS : now_ns;
 
     for (unsigned n = s->count; n--;) {
         struct open_retry *old = &s->entries[n];
@@ -163,6 +163,19 @@ void open_retries_postpone(struct open_retries *s, struct slice key, int32_t pid
     }
 }
 
+void open_retries_note_found(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
+{
+    for (struct open_retry *r = s->entries; pid && r < s->entries + s->count; r++) {
+        if (r->pid != pid || r->key_hash != hash_of(key) || now_ns - r->at_ns >= QUEUED_RETRY_NS)
+            continue;
+        r->found_ino = ino;
+        if (r->call == RETRIED_SETATTR)
+            r->until_ns = now_ns + QUEUED_RETRY_NS;
+        else if (!r->is_diverted && !r->has_ended_walk)
+            r->until_ns = now_ns + OPEN_RETRY_NS;
+    }
+}
+
 static const struct open_retry *find_retry(const struct open_retries *s, enum retried_call call, struct slice key, int32_t pid,
                                            int64_t now_ns)
 {
@@ -183,11 +196,11 @@ uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32
     return r ? r->ino : 0;
 }
 
-uint64_t open_retries_find_setattr(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)
+bool open_retries_is_setattr(const struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
 {
     const struct open_retry *r = find_retry(s, RETRIED_SETATTR, key, pid, now_ns);
 
-    return r ? r->ino : 0;
+    return r && r->found_ino == ino && r->ino != ino;
 }
 
 bool open_retries_is_recent(const struct open_retries *s, int32_t pid, int64_t now_ns)
@@ -241,6 +254,7 @@ void open_retries_end_walk(struct open_retries *s, int32_t pid)
         if (r->is_diverted)
             r->until_ns = r->at_ns;
         r->is_diverted = r->may_read = false;
+        r->has_ended_walk = true;
     }
 }
 

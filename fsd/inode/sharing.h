@@ -70,6 +70,8 @@ enum change_how sharing_change(bool cached, bool only_grows);
 #define OPEN_RETRY_NS 1000000000LL /* a retry is no longer expected after this time */
 /* The cause of a diversion (fsd/tree/watched_file.h) lasts, so even a slow retry must not be taken for a first attempt. */
 #define DIVERTED_RETRY_NS (60 * OPEN_RETRY_NS)
+/* A retry can wait in the kernel for slow calls of other threads: its lookup for the directory's lock, and its setattr for the file's. */
+#define QUEUED_RETRY_NS (300 * OPEN_RETRY_NS)
 
 enum retried_call {
     RETRIED_OPEN,    /* whose inode cannot be used */
@@ -86,12 +88,14 @@ struct open_retries {
         int64_t at_ns, until_ns;
         uint64_t key_hash;
         size_t key_len;
-        uint64_t ino; /* that got ESTALE */
+        uint64_t ino;       /* that got ESTALE */
+        uint64_t found_ino; /* by the thread's last lookup of the key, or 0 */
         int32_t pid;
         enum retried_call call;
         bool writes, is_diverted;
         bool may_read;        /* the retry can still end in an open for reading */
         bool has_passed_link; /* so it can end at any key */
+        bool has_ended_walk;  /* one of its lookups has found nothing, or has failed */
     } entries[OPEN_RETRIES_MAX];
 };
 
@@ -103,9 +107,12 @@ bool open_retries_divert(struct open_retries *s, struct slice key, int32_t pid, 
 void open_retries_add_call(struct open_retries *s, enum retried_call call, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
 /* Call it after a lookup of key that began at begun_ns. The time that a thread waits for the store does not count against its retry. */
 void open_retries_postpone(struct open_retries *s, struct slice key, int32_t pid, int64_t begun_ns, int64_t now_ns);
-/* Return the inode for which an open, or a setattr, of this thread got ESTALE, or 0. */
+/* Call it when a lookup of key finds the inode ino. The retry of a call that was rejected for this key is expected from now on. */
+void open_retries_note_found(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
+/* Returns the inode for which an open of this thread got ESTALE, or 0. */
 uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
-uint64_t open_retries_find_setattr(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
+/* Returns whether a setattr of this thread got ESTALE for another inode of the key, and its lookup has found the inode ino since. */
+bool open_retries_is_setattr(const struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
 /* Returns whether the thread may be repeating a call of any kind. */
 bool open_retries_is_recent(const struct open_retries *s, int32_t pid, int64_t now_ns);
 /* Returns whether an open of this file for reading may be the thread's retry, so that ESTALE would reach the program. */

@@ -17,7 +17,6 @@
 #include "fsd/cache/torn.h"
 #include "fsd/client/conflict.h"
 #include "fsd/client/process.h"
-#include "fsd/inode/estale.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/staging.h"
 #include "fsd/tree/tree.h"
@@ -32,6 +31,7 @@ struct setattr_state { /* op->own */
     struct attributes_change change;
     struct buf name, value; /* storage for the slices in change */
     void (*done)(struct op *op, int error);
+    bool is_retry;   /* the kernel repeats a call by path that got ESTALE for another inode */
     bool is_by_name; /* the change is for whichever file has the name, because the kernel will not look it up again */
     /* the state that the change is based on, cached or just read */
     struct attributes_file file;
@@ -115,6 +115,9 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
     if (!view_is_writable(op->ino->view))
         return EROFS;
     kernel_queue_enter(op, op->ino);
+    s->is_retry = open_retries_is_setattr(&op->fs->ops->retries, ino_key(op->ino), op_pid(op), op->ino->id, op->begun_ns);
+    if (s->is_retry)
+        open_retries_remove(&op->fs->ops->retries, op_pid(op)); /* the thread's next call is a new one */
     op_detect_lease_path(op);
     op->via_other_view |= handle_of_caller(op) && handle_of_caller(op)->is_aside;
     s->change = *c;
@@ -305,12 +308,10 @@ static void set_on_lost(struct op *op)
     struct open_retries *retries = &op->fs->ops->retries;
     struct ino *i = op->ino;
     int64_t now = loop_now_ns(op->fs->loop);
-    uint64_t earlier = open_retries_find_setattr(retries, ino_key(i), op_pid(op), op->begun_ns);
 
     if (i->kind == INO_FILE && ino_is_open(i) && !(s->change.set & ~(unsigned)TIMES)) {
         set_in_memory(op, NULL); /* as touch(1) does to a replaced file on a disk */
-    } else if (may_go_by_name(op) && estale_attempt(earlier, i->id, op_pid(op)) == ATTEMPT_OTHER_INODE) {
-        open_retries_remove(retries, op_pid(op));
+    } else if (may_go_by_name(op) && s->is_retry) {
         s->is_by_name = true;
         read_state(op);
     } else {

@@ -455,6 +455,7 @@ void op_reply_entry(struct op *op, struct ino *i, bool keep)
     struct fuse_entry_param e = {0};
 
     open_retries_postpone(&op->fs->ops->retries, ino_key(i), op_pid(op), op->begun_ns, loop_now_ns(op->fs->loop));
+    open_retries_note_found(&op->fs->ops->retries, ino_key(i), op_pid(op), i->id, loop_now_ns(op->fs->loop));
     if (attr_is_link(i))
         open_retries_pass_link(&op->fs->ops->retries, op_pid(op));
     if (i->view == VIEW_LINEARIZABLE)

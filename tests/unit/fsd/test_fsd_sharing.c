@@ -228,6 +228,42 @@ static void a_slow_lookup_does_not_expire_a_retry(void **state)
     assert_int_equal(open_retries_find(&s, key, 8, 9 * OPEN_RETRY_NS), 0);
 }
 
+static void a_late_lookup_renews_the_retry_of_an_open_until_its_walk_ends(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/k");
+    int64_t late_ns = QUEUED_RETRY_NS - 1;
+
+    (void)state;
+    for (int32_t pid = 7; pid <= 10; pid++)
+        open_retries_add(&s, key, pid, 100, true, 0);
+    open_retries_add(&s, key, 11, 100, true, late_ns); /* removes the entries that are too old */
+    open_retries_note_found(&s, key, 7, 101, late_ns);
+    open_retries_note_found(&s, slice_of_text("/other"), 8, 101, late_ns);
+    open_retries_end_walk(&s, 9);
+    open_retries_note_found(&s, key, 9, 101, late_ns);
+    open_retries_note_found(&s, key, 10, 101, QUEUED_RETRY_NS);
+    for (int32_t pid = 7; pid <= 10; pid++)
+        assert_int_equal(open_retries_find(&s, key, pid, QUEUED_RETRY_NS), pid == 7 ? 100 : 0);
+    assert_int_equal(open_retries_find(&s, key, 7, late_ns + OPEN_RETRY_NS), 0);
+}
+
+static void a_setattr_is_a_retry_only_on_the_inode_that_its_thread_has_found(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/k");
+
+    (void)state;
+    open_retries_add_call(&s, RETRIED_SETATTR, key, 7, 100, 0);
+    assert_false(open_retries_is_setattr(&s, key, 7, 101, 0));
+    open_retries_note_found(&s, key, 7, 100, 0);
+    assert_false(open_retries_is_setattr(&s, key, 7, 100, 0));
+    open_retries_note_found(&s, key, 7, 101, 0);
+    assert_true(open_retries_is_setattr(&s, key, 7, 101, QUEUED_RETRY_NS - 1));
+    assert_false(open_retries_is_setattr(&s, key, 7, 101, QUEUED_RETRY_NS));
+    assert_false(open_retries_is_setattr(&s, key, 7, 102, 0));
+}
+
 static void a_retried_walk_leads_only_below_its_path_or_through_a_link(void **state)
 {
     static struct open_retries s;
@@ -269,7 +305,8 @@ static void other_calls_leave_an_open_its_retry(void **state)
     open_retries_add_call(&s, RETRIED_SETATTR, key, 7, 100, 0);
     open_retries_add_call(&s, RETRIED_OTHER, key, 8, 100, 0);
     for (int32_t pid = 7; pid <= 8; pid++) {
-        assert_int_equal(open_retries_find_setattr(&s, key, pid, 0), pid == 7 ? 100 : 0);
+        open_retries_note_found(&s, key, pid, 101, 0);
+        assert_int_equal(open_retries_is_setattr(&s, key, pid, 101, 0), pid == 7);
         assert_int_equal(open_retries_find(&s, key, pid, 0), 0);
         assert_false(open_retries_is_used(&s, key, pid, 100, 0));
         assert_true(open_retries_is_recent(&s, pid, 0));
@@ -449,6 +486,8 @@ int main(void)
         cmocka_unit_test(many_threads_can_retry_one_file),
         cmocka_unit_test(only_a_diverted_reader_gets_a_private_inode),
         cmocka_unit_test(a_slow_lookup_does_not_expire_a_retry),
+        cmocka_unit_test(a_late_lookup_renews_the_retry_of_an_open_until_its_walk_ends),
+        cmocka_unit_test(a_setattr_is_a_retry_only_on_the_inode_that_its_thread_has_found),
         cmocka_unit_test(a_retried_walk_leads_only_below_its_path_or_through_a_link),
         cmocka_unit_test(a_retry_ends_at_a_missing_name_or_a_second_estale),
         cmocka_unit_test(other_calls_leave_an_open_its_retry),

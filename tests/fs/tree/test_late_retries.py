@@ -1,0 +1,152 @@
+# SPDX-License-Identifier: Apache-2.0
+"""
+After ESTALE, the kernel repeats a system call only once. On a disk these calls succeed, so the retry must too, although it waits in the
+kernel for another call, and another machine replaces the file a second time.
+"""
+
+import concurrent.futures
+import contextlib
+import errno
+import os
+import pathlib
+import threading
+
+import pytest
+from call_counts import CountingProxy
+from conftest import read, refusal, sh, wait_until, write
+from stalls import is_in_fuse_request
+from tree.descriptors import IDLE_SECONDS, REPLACE, opened
+
+SLOWDOWN = 10
+
+
+class Caller:
+    """A thread that makes one system call at a time."""
+
+    def __init__(self, pool):
+        self._pool, self._future = pool, None
+        self._thread_id = self.run(threading.get_native_id)
+
+    def run(self, function, *arguments):
+        return self._pool.submit(function, *arguments).result()
+
+    def start(self, function, *arguments):
+        self._future = self._pool.submit(refusal, lambda: function(*arguments))
+
+    def is_in_request(self):
+        return self._future.done() or is_in_fuse_request(self._thread_id)
+
+    def waits_for_a_lock(self):
+        state = pathlib.Path(f"/proc/self/task/{self._thread_id}/stat").read_text().rsplit(")", 1)[1].split()[0]
+        return self._future.done() or (state == "D" and not is_in_fuse_request(self._thread_id))
+
+    def error(self):
+        return self._future.result()
+
+
+class Race:
+    """The mount `here` has the file f, and can have two slow calls at a time."""
+
+    def __init__(self, stack, store, mount_on, clock):
+        self._stack, self._holds = stack, []
+        inner = stack.enter_context(CountingProxy(store.leader().client_port, clock))
+        self._proxies = [stack.enter_context(CountingProxy(inner.port, clock)), inner]
+        self.here, self.there = mount_on(store.leader(), source=self._proxies[0].url, clock=clock), mount_on(store.leader())
+        sh("umask 077; echo old > f", cwd=self.there.path)
+        self.here.wait_idle()
+        self.path = self.here.at("f")
+        os.stat(self.path)
+        stack.enter_context(clock.slowed(SLOWDOWN))
+
+    def new_caller(self):
+        return Caller(self._stack.enter_context(concurrent.futures.ThreadPoolExecutor(1)))
+
+    def start(self, function, *arguments, caller=None):
+        caller = caller or self.new_caller()
+        caller.start(function, *arguments)
+        wait_until("the call has sent its request", caller.is_in_request)
+        self.here.counters()  # the mount has received it
+        return caller
+
+    def start_slow(self, function, text):
+        """Holds the request of function(text) until release(). Returns a function that waits for that request."""
+        hold = contextlib.ExitStack()
+        wait_held = hold.enter_context(self._proxies[0].holding(containing=text))
+        self._proxies.reverse()
+        self._holds.append(hold)
+        self.start(function, text)
+        return wait_held
+
+    def start_slow_change(self, path, text):
+        """Other changes and opens of f wait for it in raftfs. Changes of the same inode wait in the kernel."""
+        return self.start_slow(lambda value: os.setxattr(path, "user.slow", value), text)
+
+    def release(self):
+        self._holds.pop(0).close()
+
+    def release_all(self):
+        while self._holds:
+            self.release()
+
+    def replace(self):
+        sh("echo new > new; mv new f", cwd=self.there.linearizable())
+        self.here.wait_idle(ignore=["requests", "invalidations", "delayed-invalidations"])
+
+
+@pytest.fixture
+def race(store, mount_on, clock):
+    with contextlib.ExitStack() as stack:
+        found = Race(stack, store, mount_on, clock)
+        yield found
+        found.release_all()
+
+
+def chmod_during_two_replacements(race, clock, seconds):
+    race.start_slow_change(race.here.linearizable("f"), b"the first slow change")()
+    chmod = race.start(os.chmod, race.path, 0o664)
+    race.replace()
+    wait_until("the name has a new inode", lambda: os.stat(race.path).st_mode & 0o777 == 0o644)
+    wait_held = race.start_slow_change(race.path, b"the second slow change")
+    race.release()
+    wait_held()
+    wait_until("the retry waits for the inode", chmod.waits_for_a_lock)
+    clock.advance(seconds)
+    race.replace()
+    race.release()
+    return chmod.error()
+
+
+def test_chmod_succeeds_if_its_retry_has_waited_for_the_file(race, clock):
+    assert chmod_during_two_replacements(race, clock, IDLE_SECONDS) is None
+    assert os.stat(race.there.linearizable("f")).st_mode & 0o777 == 0o664
+
+
+def test_a_redirection_succeeds_if_its_retry_has_waited_for_the_directory(race, clock):
+    race.start_slow_change(race.here.linearizable("f"), b"the first slow change")()
+    redirection = race.start(write, race.path, b"mine")
+    race.start_slow(lambda target: os.symlink(target, race.here.at("link")), b"a slow target")()
+    race.replace()
+    race.release()
+    wait_until("the retry waits for the directory", redirection.waits_for_a_lock)
+    clock.advance(IDLE_SECONDS)
+    race.start_slow_change(race.here.linearizable("f"), b"the second slow change")()
+    race.release()
+    wait_until("the retry has sent its open", redirection.is_in_request)
+    race.replace()
+    race.release()
+    assert redirection.error() is None
+    assert read(race.there.linearizable("f")) == b"mine"
+
+
+def test_fchmod_of_a_second_replaced_file_is_not_taken_for_a_retry(race):
+    """Another thread has opened the files, so the mount cannot tell that the calls are for descriptors."""
+    with opened(race.path, os.O_RDONLY) as first:
+        race.replace()
+        wait_until("the name has a new inode", lambda: os.stat(race.path).st_mode & 0o777 == 0o644)
+        with opened(race.path, os.O_RDONLY) as second:
+            race.replace()
+            caller = race.new_caller()
+            for fd in first, second:
+                caller.start(os.fchmod, fd, 0o666)
+                assert caller.error() == errno.ESTALE
+    assert os.stat(race.there.linearizable("f")).st_mode & 0o777 == 0o644
