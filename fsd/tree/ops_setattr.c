@@ -409,10 +409,28 @@ static void begin(struct op *op)
     write_attributes(op);
 }
 
+/* Returns whether the failed commit has lost only the writes of other programs, whose handles report that. */
+static bool has_lost_others_writes(struct op *op)
+{
+    const struct fh *own = handle_of_caller(op);
+
+    if (op->file->state != FILE_LOST)
+        return false;
+    return !own || (op->file->identity.create_rev && !own->failed);
+}
+
+static void finish_commit(struct op *op, int error)
+{
+    if (error == ESTALE && has_lost_others_writes(op))
+        set_on_lost(op);
+    else
+        finish(op, error);
+}
+
 static void on_committed(struct op *op, int error)
 {
     if (error)
-        finish(op, error);
+        finish_commit(op, error);
     else
         begin(op);
 }
@@ -462,7 +480,7 @@ static void set_on_staged(struct op *op, struct file *f)
         return;
     }
     op_set_file(op, f);
-    publish(op, state_of(op)->done);
+    publish(op, finish_commit);
 }
 
 static bool must_commit_first(struct op *op, const struct file *f)

@@ -150,3 +150,24 @@ def test_fchmod_of_a_second_replaced_file_is_not_taken_for_a_retry(race):
                 caller.start(os.fchmod, fd, 0o666)
                 assert caller.error() == errno.ESTALE
     assert os.stat(race.there.linearizable("f")).st_mode & 0o777 == 0o644
+
+
+def test_chmod_succeeds_if_it_commits_the_lost_truncation_of_another_program(race, clock):
+    with opened(race.path, REPLACE):
+        assert chmod_during_two_replacements(race, clock, 0) is None
+    assert sh("stat -c %a f; cat f", cwd=race.there.linearizable()).stdout == "664\nnew\n"
+
+
+def test_touch_succeeds_if_it_commits_the_lost_truncation_of_another_program(race):
+    touch = race.new_caller()
+    with opened(race.path, REPLACE):
+        fd = touch.run(os.open, race.path, os.O_WRONLY)
+        race.start_slow_change(race.here.linearizable("f"), b"the slow change")()
+        race.start(os.utime, fd, (1, 1), caller=touch)
+        race.replace()
+        race.release()
+        error = touch.error()
+        os.close(fd)
+    assert error is None
+    assert read(race.there.linearizable("f")) == b"new\n"
+    assert os.stat(race.there.linearizable("f")).st_mtime != 1
