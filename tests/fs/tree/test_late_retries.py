@@ -89,7 +89,9 @@ class Race:
             self.release()
 
     def replace(self):
-        sh("echo new > new; mv new f", cwd=self.there.linearizable())
+        """Starts no process: its exec would flush the open files, and older kernels lock the inode for that."""
+        write(self.there.linearizable("new"), b"new\n")
+        os.rename(self.there.linearizable("new"), self.there.linearizable("f"))
         self.here.wait_idle(ignore=["requests", "invalidations", "delayed-invalidations"])
 
 
@@ -106,13 +108,14 @@ def chmod_during_two_replacements(race, clock, seconds):
     chmod = race.start(os.chmod, race.path, 0o664)
     race.replace()
     wait_until("the name has a new inode", lambda: os.stat(race.path).st_mode & 0o777 == 0o644)
-    wait_held = race.start_slow_change(race.path, b"the second slow change")
-    race.release()
-    wait_held()
-    wait_until("the retry waits for the inode", chmod.waits_for_a_lock)
-    clock.advance(seconds)
-    race.replace()
-    race.release()
+    with opened(race.path, os.O_PATH) as fd:  # spares a lookup, so the call has the inode's lock when it sends a request
+        wait_held = race.start_slow_change(f"/proc/self/fd/{fd}", b"the second slow change")
+        race.release()
+        wait_held()
+        wait_until("the retry waits for the inode", chmod.waits_for_a_lock)
+        clock.advance(seconds)
+        race.replace()
+        race.release()
     return chmod.error()
 
 
