@@ -104,6 +104,38 @@ static const struct fh *handle_of_caller(const struct op *op)
     return last;
 }
 
+/* A handle whose opener has exited may have been passed to any process. */
+static bool may_belong_to(const struct fh *fh, int32_t process)
+{
+    int32_t opener = process_of_thread(fh->pid);
+
+    return !opener || opener == process;
+}
+
+static bool is_open_in_callers_process(const struct op *op)
+{
+    int32_t process = process_of_thread(op_pid(op));
+    const struct fh *fh;
+
+    TAILQ_FOREACH (fh, &op->ino->readers, link)
+        if (may_belong_to(fh, process))
+            return true;
+    TAILQ_FOREACH (fh, &op->ino->writers, ino_link)
+        if (may_belong_to(fh, process))
+            return true;
+    return false;
+}
+
+/* A late retry looks like an fchmod(2) that follows a failed one and a stat(2). So it counts only if its process has no descriptor. */
+static bool is_retry(const struct op *op)
+{
+    const struct open_retries *retries = &op->fs->ops->retries;
+
+    if (!open_retries_is_setattr(retries, ino_key(op->ino), op_pid(op), op->ino->id, op->begun_ns))
+        return false;
+    return open_retries_is_recent(retries, op_pid(op), op->begun_ns) || !is_open_in_callers_process(op);
+}
+
 int setattr_prepare(struct op *op, const struct attributes_change *c)
 {
     const struct fs_options *o = &op->fs->options;
@@ -115,7 +147,7 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
     if (!view_is_writable(op->ino->view))
         return EROFS;
     kernel_queue_enter(op, op->ino);
-    s->is_retry = open_retries_is_setattr(&op->fs->ops->retries, ino_key(op->ino), op_pid(op), op->ino->id, op->begun_ns);
+    s->is_retry = is_retry(op);
     if (s->is_retry)
         open_retries_remove(&op->fs->ops->retries, op_pid(op)); /* the thread's next call is a new one */
     op_detect_lease_path(op);

@@ -174,3 +174,15 @@ def test_touch_succeeds_if_it_commits_the_lost_truncation_of_another_program(rac
     assert error is None
     assert read(race.there.linearizable("f")) == b"new\n"
     assert os.stat(race.there.linearizable("f")).st_mtime != 1
+
+
+def test_a_later_fchmod_is_not_taken_for_a_retry_after_a_stat(race, clock):
+    caller, path = race.new_caller(), race.here.linearizable("f")
+    for _ in range(2):
+        with opened(path, os.O_RDONLY) as fd:
+            caller.run(os.stat, path)
+            race.replace()
+            caller.start(os.fchmod, fd, 0o666)
+            assert caller.error() == errno.ESTALE
+        clock.advance(IDLE_SECONDS)
+    assert os.stat(race.there.linearizable("f")).st_mode & 0o777 == 0o644
