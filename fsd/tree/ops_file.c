@@ -373,6 +373,9 @@ static enum stale_action decide_stale(struct op *op, bool is_deleted)
     if (action == STALE_RETRY) {
         open_retries_add(retries, ino_key(i), op_pid(op), i->id, c.writes, now);
         op->has_added_retry = true;
+    } else if (action == STALE_FAIL || action == STALE_NOT_FOUND) {
+        open_retries_remove(retries, op_pid(op)); /* the system call ends, so the thread's next open is a first attempt */
+        op->has_added_retry = true;
     }
     return action;
 }

@@ -186,3 +186,15 @@ def test_a_later_fchmod_is_not_taken_for_a_retry_after_a_stat(race, clock):
             assert caller.error() == errno.ESTALE
         clock.advance(IDLE_SECONDS)
     assert os.stat(race.there.linearizable("f")).st_mode & 0o777 == 0o644
+
+
+def test_a_second_reopening_of_a_replaced_file_is_not_taken_for_a_retry(race):
+    caller = race.new_caller()
+    for _ in range(2):
+        with opened(race.path, os.O_RDONLY) as fd:
+            caller.run(os.stat, race.here.linearizable("f"))
+            race.replace()
+            wait_until("the name has a new inode", lambda: os.stat(race.path).st_ino != os.fstat(fd).st_ino)
+            caller.start(write, f"/proc/self/fd/{fd}", b"mine")
+            assert caller.error() == errno.ESTALE
+    assert read(race.there.linearizable("f")) == b"new\n"
