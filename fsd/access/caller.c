@@ -90,6 +90,20 @@ bool caller_has_lost_write_access(struct op *op, struct ino *file)
     return !process_has_capability(op_pid(op), CAP_DAC_OVERRIDE, owner);
 }
 
+bool caller_may_write_successor(struct op *op, const struct attributes *stored)
+{
+    CLEANUP(local_user_fini) struct local_user user = {0};
+    struct stat attr;
+
+    if (!caller_needs_checks(op->req))
+        return true;
+    attr_fill_owner(op->fs, op->ino, stored, &attr);
+    caller_read_user(op->req, &user);
+    if (modes_allow(&(struct modes){.bits = attr.st_mode, .uid = attr.st_uid, .gid = attr.st_gid}, &user, W_OK))
+        return true;
+    return process_has_capability(op_pid(op), CAP_DAC_OVERRIDE, attr.st_uid);
+}
+
 /* Only the kernel knows the supplementary groups of a caller without a process ID. */
 static bool may_read_as_member(const struct op *op, struct ino *file)
 {

@@ -23,6 +23,8 @@ bool caller_confirm_open(struct op *op, int flags);
 bool caller_needs_current_modes(const struct op *op);
 /* Returns whether the caller may not write a file whose new modes the kernel may have ignored (fsd/tree/watched_file.h). */
 bool caller_has_lost_write_access(struct op *op, struct ino *file);
+/* Returns whether the caller may write a file that has replaced op->ino, and has these attributes (NULL for the defaults). */
+bool caller_may_write_successor(struct op *op, const struct attributes *stored);
 /* Returns whether the caller may remove only its own entries from `dir`, which may be NULL. */
 bool caller_is_bound_by_sticky_bit(struct op *op, struct ino *dir);
 /*

@@ -12,6 +12,7 @@
 
 #include "common/cleanup.h"
 #include "common/clock.h"
+#include "fsd/access/caller.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/cache/torn.h"
@@ -354,6 +355,19 @@ static void set_on_lost(struct op *op)
     }
 }
 
+/* An extended attribute needs write access, and so do the times for any user but the owner. The kernel has checked only its own inode. */
+static bool lacks_write_access(struct op *op)
+{
+    const struct setattr_state *s = state_of(op);
+    const struct attributes *stored = attributes_belong(&s->old, &s->file) ? &s->old : NULL;
+
+    if (!s->is_by_name || !op->req || s->change.set & MODES)
+        return false;
+    if (!(s->change.set & ATTRIBUTE_EXTENDED) && fuse_req_ctx(op->req)->uid == attr_uid(op->fs, stored))
+        return false;
+    return !caller_may_write_successor(op, stored);
+}
+
 static void take_state(struct op *op, const Etcdserverpb__TxnResponse *r)
 {
     struct setattr_state *s = state_of(op);
@@ -368,6 +382,8 @@ static void take_state(struct op *op, const Etcdserverpb__TxnResponse *r)
         set_on_lost(op);
     else if (op->req && !may_change(op, attr_uid(op->fs, attributes_belong(&s->old, &s->file) ? &s->old : NULL), &s->change))
         finish(op, EPERM);
+    else if (lacks_write_access(op))
+        finish(op, EACCES);
     else if (op->attempts++ > ATTEMPTS_MAX || conflict_is_hopeless(op))
         finish(op, EAGAIN);
     else

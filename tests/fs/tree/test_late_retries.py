@@ -6,18 +6,22 @@ kernel for another call, and another machine replaces the file a second time.
 
 import concurrent.futures
 import contextlib
+import ctypes
 import errno
 import os
 import pathlib
 import threading
 
 import pytest
+from access.local_users import USER
 from call_counts import CountingProxy
 from conftest import read, refusal, sh, wait_until, write
 from stalls import is_in_fuse_request
 from tree.descriptors import IDLE_SECONDS, REPLACE, opened
 
 SLOWDOWN = 10
+
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 
 
 class Caller:
@@ -47,11 +51,11 @@ class Caller:
 class Race:
     """The mount `here` has the file f, and can have two slow calls at a time."""
 
-    def __init__(self, stack, store, mount_on, clock):
+    def __init__(self, stack, store, mount_on, clock, options):
         self._stack, self._holds = stack, []
         inner = stack.enter_context(CountingProxy(store.leader().client_port, clock))
         self._proxies = [stack.enter_context(CountingProxy(inner.port, clock)), inner]
-        self.here, self.there = mount_on(store.leader(), source=self._proxies[0].url, clock=clock), mount_on(store.leader())
+        self.here, self.there = mount_on(store.leader(), *options, source=self._proxies[0].url, clock=clock), mount_on(store.leader())
         sh("umask 077; echo old > f", cwd=self.there.path)
         self.here.wait_idle()
         self.path = self.here.at("f")
@@ -88,17 +92,19 @@ class Race:
         while self._holds:
             self.release()
 
-    def replace(self):
+    def replace(self, mode=0o644):
         """Starts no process: its exec would flush the open files, and older kernels lock the inode for that."""
         write(self.there.linearizable("new"), b"new\n")
+        os.chmod(self.there.linearizable("new"), mode)
         os.rename(self.there.linearizable("new"), self.there.linearizable("f"))
         self.here.wait_idle(ignore=["requests", "invalidations", "delayed-invalidations"])
 
 
 @pytest.fixture
-def race(store, mount_on, clock):
+def race(request, store, mount_on, clock):
+    """An indirect parameter gives the options of the mount `here`."""
     with contextlib.ExitStack() as stack:
-        found = Race(stack, store, mount_on, clock)
+        found = Race(stack, store, mount_on, clock, getattr(request, "param", ()))
         yield found
         found.release_all()
 
@@ -198,3 +204,24 @@ def test_a_second_reopening_of_a_replaced_file_is_not_taken_for_a_retry(race):
             caller.start(write, f"/proc/self/fd/{fd}", b"mine")
             assert caller.error() == errno.ESTALE
     assert read(race.there.linearizable("f")) == b"new\n"
+
+
+@needs_root
+@pytest.mark.parametrize("race", [["allow_other"]], indirect=True)
+@pytest.mark.parametrize("mode,error", [(0o600, errno.EACCES), (0o666, None)])
+@pytest.mark.parametrize("change", [os.utime, lambda path: os.setxattr(path, "user.mine", b"")], ids=["touch", "setxattr"])
+def test_a_retry_needs_write_access_to_the_file_that_it_changes(race, change, mode, error):
+    user = race.new_caller()
+    user.run(ctypes.CDLL(None).setfsuid, USER)
+    os.chmod(race.path, 0o666)
+    race.start_slow_change(race.here.linearizable("f"), b"the first slow change")()
+    race.start(change, race.path, caller=user)
+    race.replace(0o766)
+    wait_until("the name has a new inode", lambda: os.stat(race.path).st_mode & 0o777 == 0o766)
+    wait_held = race.start_slow_change(race.path, b"the second slow change")
+    race.release()
+    wait_held()
+    wait_until("the retry waits for the inode", user.waits_for_a_lock)
+    race.replace(mode)
+    race.release()
+    assert user.error() == error
