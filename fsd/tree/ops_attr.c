@@ -235,6 +235,15 @@ static bool is_unopened_directory_of_view(const struct fs *fs, const struct ino 
     return !fs_is_top(fs, i) && !i->open_dirs;
 }
 
+/*
+ * Returns whether a file that another one has just replaced still answers the request. Below .linearizable/, the lookup of this system
+ * call has found the file, and ESTALE would use up the kernel's only retry.
+ */
+static bool outlasts_replacement(const struct op *op)
+{
+    return op->ino->kind == INO_FILE && !op->ino->view->local;
+}
+
 static void on_attr(struct op *op, enum status st, struct slice answer)
 {
     struct fs *fs = op->fs;
@@ -269,6 +278,8 @@ static void on_attr(struct op *op, enum status st, struct slice answer)
     /* The kernel looks the name up again. But fstat(2) has none: who has it open hears of what he has. */
     if (i->identity.is_replaced || (watched_file_is(fs, i) && !i->view->local))
         op->resolving.found(op, i); /* this may be the fstat(2) in opendir(3), or precede an open that needs the kernel's one retry */
+    else if (kv && outlasts_replacement(op))
+        op->resolving.found(op, i);
     else if ((i->removed && !ino_is_open(i)) || (!kv && is_unopened_directory_of_view(fs, i)))
         op_fail(op, ESTALE);
     else

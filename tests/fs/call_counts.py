@@ -56,6 +56,9 @@ class CountingProxy(relays.Relay):
                     server, frame = self._held.pop(0)
                     server.sendall(frame)
 
+    def is_holding(self):
+        return bool(self._held)
+
     def close(self):
         """Leaves the connections open, because the fixture mount_on unmounts later."""
         self.stop_listening()

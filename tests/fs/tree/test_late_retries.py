@@ -37,6 +37,9 @@ class Caller:
     def start(self, function, *arguments):
         self._future = self._pool.submit(refusal, lambda: function(*arguments))
 
+    def has_ended(self):
+        return self._future.done()
+
     def is_in_request(self):
         return self._future.done() or is_in_fuse_request(self._thread_id)
 
@@ -72,18 +75,35 @@ class Race:
         self.here.counters()  # the mount has received it
         return caller
 
-    def start_slow(self, function, text):
-        """Holds the request of function(text) until release(). Returns a function that waits for that request."""
+    def _hold(self, text):
         hold = contextlib.ExitStack()
         wait_held = hold.enter_context(self._proxies[0].holding(containing=text))
         self._proxies.reverse()
         self._holds.append(hold)
+        return wait_held
+
+    def start_slow(self, function, text):
+        """Holds the request of function(text) until release(). Returns a function that waits for that request."""
+        wait_held = self._hold(text)
         self.start(function, text)
         return wait_held
 
     def start_slow_change(self, path, text):
         """Other changes and opens of f wait for it in raftfs. Changes of the same inode wait in the kernel."""
         return self.start_slow(lambda value: os.setxattr(path, "user.slow", value), text)
+
+    def replace_before_each_request(self, function, path):
+        """Replaces f whenever function(path) sends a request about it. Returns the errno of the call."""
+        caller = self.new_caller()
+        self._hold(b"/f")
+        caller.start(function, path)
+        while True:
+            wait_until("the call has ended or is held", lambda: caller.has_ended() or self._proxies[1].is_holding())
+            if caller.has_ended():
+                return caller.error()
+            self.replace()
+            self._hold(b"/f")
+            self.release()
 
     def release(self):
         self._holds.pop(0).close()
@@ -225,3 +245,7 @@ def test_a_retry_needs_write_access_to_the_file_that_it_changes(race, change, mo
     race.replace(mode)
     race.release()
     assert user.error() == error
+
+
+def test_listxattr_succeeds_if_the_file_is_replaced_after_each_lookup(race):
+    assert race.replace_before_each_request(os.listxattr, race.here.linearizable("f")) is None
