@@ -203,6 +203,15 @@ bool open_retries_is_setattr(const struct open_retries *s, struct slice key, int
     return r && r->found_ino == ino && r->ino != ino;
 }
 
+bool open_retries_has_found(const struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
+{
+    const struct open_retry *r = find_thread(s, pid);
+
+    if (!r || r->key_hash != hash_of(key) || now_ns >= r->until_ns)
+        return false;
+    return r->found_ino == ino && r->ino != ino;
+}
+
 bool open_retries_is_recent(const struct open_retries *s, int32_t pid, int64_t now_ns)
 {
     for (const struct open_retry *r = s->entries; r < s->entries + s->count; r++)

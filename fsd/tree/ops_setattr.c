@@ -127,14 +127,19 @@ static bool is_open_in_callers_process(const struct op *op)
     return false;
 }
 
-/* A late retry looks like an fchmod(2) that follows a failed one and a stat(2). So it counts only if its process has no descriptor. */
+/*
+ * The first attempt may have ended at its setattr, or at a getattr before that. A retry that is late or follows a getattr looks like an
+ * fchmod(2) after a stat(2). So it counts only if its process has no descriptor.
+ */
 static bool is_retry(const struct op *op)
 {
     const struct open_retries *retries = &op->fs->ops->retries;
+    struct slice key = ino_key(op->ino);
+    int32_t pid = op_pid(op);
 
-    if (!open_retries_is_setattr(retries, ino_key(op->ino), op_pid(op), op->ino->id, op->begun_ns))
-        return false;
-    return open_retries_is_recent(retries, op_pid(op), op->begun_ns) || !is_open_in_callers_process(op);
+    if (open_retries_is_setattr(retries, key, pid, op->ino->id, op->begun_ns) && open_retries_is_recent(retries, pid, op->begun_ns))
+        return true;
+    return open_retries_has_found(retries, key, pid, op->ino->id, op->begun_ns) && !is_open_in_callers_process(op);
 }
 
 int setattr_prepare(struct op *op, const struct attributes_change *c)

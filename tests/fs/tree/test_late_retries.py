@@ -75,7 +75,7 @@ class Race:
         self.here.counters()  # the mount has received it
         return caller
 
-    def _hold(self, text):
+    def hold(self, text):
         hold = contextlib.ExitStack()
         wait_held = hold.enter_context(self._proxies[0].holding(containing=text))
         self._proxies.reverse()
@@ -84,7 +84,7 @@ class Race:
 
     def start_slow(self, function, text):
         """Holds the request of function(text) until release(). Returns a function that waits for that request."""
-        wait_held = self._hold(text)
+        wait_held = self.hold(text)
         self.start(function, text)
         return wait_held
 
@@ -95,14 +95,14 @@ class Race:
     def replace_before_each_request(self, function, path):
         """Replaces f whenever function(path) sends a request about it. Returns the errno of the call."""
         caller = self.new_caller()
-        self._hold(b"/f")
+        self.hold(b"/f")
         caller.start(function, path)
         while True:
             wait_until("the call has ended or is held", lambda: caller.has_ended() or self._proxies[1].is_holding())
             if caller.has_ended():
                 return caller.error()
             self.replace()
-            self._hold(b"/f")
+            self.hold(b"/f")
             self.release()
 
     def release(self):
@@ -249,3 +249,26 @@ def test_a_retry_needs_write_access_to_the_file_that_it_changes(race, change, mo
 
 def test_listxattr_succeeds_if_the_file_is_replaced_after_each_lookup(race):
     assert race.replace_before_each_request(os.listxattr, race.here.linearizable("f")) is None
+
+
+@needs_root
+@pytest.mark.parametrize("race", [["allow_other"]], indirect=True)
+def test_setxattr_succeeds_if_its_permission_check_has_caused_the_retry(race, clock):
+    """While the directory is locked, the old name cannot be invalidated, so raftfs rejects the getattr."""
+    caller = race.new_caller()
+    caller.run(ctypes.CDLL(None).setfsuid, USER)
+    os.chmod(race.path, 0o666)
+    race.start_slow(lambda target: os.symlink(target, race.here.at("link")), b"a slow target")()
+    race.replace(0o666)
+    for _ in range(2):  # an invalidation counts as blocked when two checks have found it waiting
+        clock.advance(IDLE_SECONDS)
+        race.here.counters()
+    wait_held = race.hold(b"my value")
+    caller.start(os.setxattr, race.path, "user.mine", b"my value")
+    wait_until("the retry waits for the directory", caller.waits_for_a_lock)
+    race.release()
+    wait_held()
+    race.replace(0o666)
+    race.release()
+    assert caller.error() is None
+    assert os.getxattr(race.there.linearizable("f"), "user.mine") == b"my value"
