@@ -196,13 +196,6 @@ uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32
     return r ? r->ino : 0;
 }
 
-bool open_retries_is_setattr(const struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
-{
-    const struct open_retry *r = find_retry(s, RETRIED_SETATTR, key, pid, now_ns);
-
-    return r && r->found_ino == ino && r->ino != ino;
-}
-
 bool open_retries_has_found(const struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
 {
     const struct open_retry *r = find_thread(s, pid);

@@ -111,8 +111,6 @@ void open_retries_postpone(struct open_retries *s, struct slice key, int32_t pid
 void open_retries_note_found(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
 /* Returns the inode for which an open of this thread got ESTALE, or 0. */
 uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
-/* Returns whether a setattr of this thread got ESTALE for another inode of the key, and its lookup has found the inode ino since. */
-bool open_retries_is_setattr(const struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
 /* Returns whether any request of this thread got ESTALE for another inode of the key, and its lookup has found the inode ino since. */
 bool open_retries_has_found(const struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
 /* Returns whether the thread may be repeating a call of any kind. */

@@ -105,41 +105,35 @@ static const struct fh *handle_of_caller(const struct op *op)
     return last;
 }
 
-/* A handle whose opener has exited may have been passed to any process. */
-static bool may_belong_to(const struct fh *fh, int32_t process)
+/* A handle whose opener has exited may have been passed to any process. That is assumed only if the kernel's retry would be late. */
+static bool may_be_of_process(const struct fh *fh, int32_t process, bool is_late)
 {
     int32_t opener = process_of_thread(fh->pid);
 
-    return !opener || opener == process;
+    return opener ? opener == process : is_late;
 }
 
-static bool is_open_in_callers_process(const struct op *op)
+static bool may_have_descriptor(const struct op *op)
 {
+    bool is_late = !open_retries_is_recent(&op->fs->ops->retries, op_pid(op), op->begun_ns);
     int32_t process = process_of_thread(op_pid(op));
     const struct fh *fh;
 
     TAILQ_FOREACH (fh, &op->ino->readers, link)
-        if (may_belong_to(fh, process))
+        if (may_be_of_process(fh, process, is_late))
             return true;
     TAILQ_FOREACH (fh, &op->ino->writers, ino_link)
-        if (may_belong_to(fh, process))
+        if (may_be_of_process(fh, process, is_late))
             return true;
     return false;
 }
 
-/*
- * The first attempt may have ended at its setattr, or at a getattr before that. A retry that is late or follows a getattr looks like an
- * fchmod(2) after a stat(2). So it counts only if its process has no descriptor.
- */
+/* The first attempt may have ended at its setattr, or at a getattr before that. A stat(2) and an fchmod(2) look the same as its retry. */
 static bool is_retry(const struct op *op)
 {
-    const struct open_retries *retries = &op->fs->ops->retries;
-    struct slice key = ino_key(op->ino);
-    int32_t pid = op_pid(op);
-
-    if (open_retries_is_setattr(retries, key, pid, op->ino->id, op->begun_ns) && open_retries_is_recent(retries, pid, op->begun_ns))
-        return true;
-    return open_retries_has_found(retries, key, pid, op->ino->id, op->begun_ns) && !is_open_in_callers_process(op);
+    if (!open_retries_has_found(&op->fs->ops->retries, ino_key(op->ino), op_pid(op), op->ino->id, op->begun_ns))
+        return false;
+    return !may_have_descriptor(op);
 }
 
 int setattr_prepare(struct op *op, const struct attributes_change *c)
@@ -574,7 +568,7 @@ static void set_on_file(struct op *op)
     }
     op_set_file(op, f);
     if (is_redundant)
-        publish(op, s->done); /* touch(1) must learn whether the file was created */
+        publish(op, finish_commit); /* touch(1) must learn whether the file was created */
     else if (f && must_commit_first(op, f))
         publish(op, on_committed);
     else

@@ -105,6 +105,19 @@ class Race:
             self.hold(b"/f")
             self.release()
 
+    def overtake_twice(self, caller, modes=(0o644, 0o644), meanwhile=lambda: None):
+        """The call waits behind a slow change. Replaces f now, and again after meanwhile(), while the retry waits for its inode."""
+        self.replace(modes[0])
+        wait_until("the name has a new inode", lambda: os.stat(self.path).st_mode & 0o777 == modes[0])
+        with opened(self.path, os.O_PATH) as fd:  # spares a lookup, so the call has the inode's lock when it sends a request
+            wait_held = self.start_slow_change(f"/proc/self/fd/{fd}", b"the second slow change")
+            self.release()
+            wait_held()
+            wait_until("the retry waits for the inode", caller.waits_for_a_lock)
+            meanwhile()
+            self.replace(modes[1])
+            self.release()
+
     def release(self):
         self._holds.pop(0).close()
 
@@ -132,16 +145,7 @@ def race(request, store, mount_on, clock):
 def chmod_during_two_replacements(race, clock, seconds):
     race.start_slow_change(race.here.linearizable("f"), b"the first slow change")()
     chmod = race.start(os.chmod, race.path, 0o664)
-    race.replace()
-    wait_until("the name has a new inode", lambda: os.stat(race.path).st_mode & 0o777 == 0o644)
-    with opened(race.path, os.O_PATH) as fd:  # spares a lookup, so the call has the inode's lock when it sends a request
-        wait_held = race.start_slow_change(f"/proc/self/fd/{fd}", b"the second slow change")
-        race.release()
-        wait_held()
-        wait_until("the retry waits for the inode", chmod.waits_for_a_lock)
-        clock.advance(seconds)
-        race.replace()
-        race.release()
+    race.overtake_twice(chmod, meanwhile=lambda: clock.advance(seconds))
     return chmod.error()
 
 
@@ -202,7 +206,8 @@ def test_touch_succeeds_if_it_commits_the_lost_truncation_of_another_program(rac
     assert os.stat(race.there.linearizable("f")).st_mtime != 1
 
 
-def test_a_later_fchmod_is_not_taken_for_a_retry_after_a_stat(race, clock):
+@pytest.mark.parametrize("seconds", [0, IDLE_SECONDS])
+def test_a_later_fchmod_is_not_taken_for_a_retry_after_a_stat(race, clock, seconds):
     caller, path = race.new_caller(), race.here.linearizable("f")
     for _ in range(2):
         with opened(path, os.O_RDONLY) as fd:
@@ -210,7 +215,7 @@ def test_a_later_fchmod_is_not_taken_for_a_retry_after_a_stat(race, clock):
             race.replace()
             caller.start(os.fchmod, fd, 0o666)
             assert caller.error() == errno.ESTALE
-        clock.advance(IDLE_SECONDS)
+        clock.advance(seconds)
     assert os.stat(race.there.linearizable("f")).st_mode & 0o777 == 0o644
 
 
@@ -236,14 +241,7 @@ def test_a_retry_needs_write_access_to_the_file_that_it_changes(race, change, mo
     os.chmod(race.path, 0o666)
     race.start_slow_change(race.here.linearizable("f"), b"the first slow change")()
     race.start(change, race.path, caller=user)
-    race.replace(0o766)
-    wait_until("the name has a new inode", lambda: os.stat(race.path).st_mode & 0o777 == 0o766)
-    wait_held = race.start_slow_change(race.path, b"the second slow change")
-    race.release()
-    wait_held()
-    wait_until("the retry waits for the inode", user.waits_for_a_lock)
-    race.replace(mode)
-    race.release()
+    race.overtake_twice(user, modes=(0o766, mode))
     assert user.error() == error
 
 

@@ -255,13 +255,13 @@ static void a_setattr_is_a_retry_only_on_the_inode_that_its_thread_has_found(voi
 
     (void)state;
     open_retries_add_call(&s, RETRIED_SETATTR, key, 7, 100, 0);
-    assert_false(open_retries_is_setattr(&s, key, 7, 101, 0));
+    assert_false(open_retries_has_found(&s, key, 7, 101, 0));
     open_retries_note_found(&s, key, 7, 100, 0);
-    assert_false(open_retries_is_setattr(&s, key, 7, 100, 0));
+    assert_false(open_retries_has_found(&s, key, 7, 100, 0));
     open_retries_note_found(&s, key, 7, 101, 0);
-    assert_true(open_retries_is_setattr(&s, key, 7, 101, QUEUED_RETRY_NS - 1));
-    assert_false(open_retries_is_setattr(&s, key, 7, 101, QUEUED_RETRY_NS));
-    assert_false(open_retries_is_setattr(&s, key, 7, 102, 0));
+    assert_true(open_retries_has_found(&s, key, 7, 101, QUEUED_RETRY_NS - 1));
+    assert_false(open_retries_has_found(&s, key, 7, 101, QUEUED_RETRY_NS));
+    assert_false(open_retries_has_found(&s, key, 7, 102, 0));
 }
 
 static void a_retried_walk_leads_only_below_its_path_or_through_a_link(void **state)
@@ -306,7 +306,8 @@ static void other_calls_leave_an_open_its_retry(void **state)
     open_retries_add_call(&s, RETRIED_OTHER, key, 8, 100, 0);
     for (int32_t pid = 7; pid <= 8; pid++) {
         open_retries_note_found(&s, key, pid, 101, 0);
-        assert_int_equal(open_retries_is_setattr(&s, key, pid, 101, 0), pid == 7);
+        assert_true(open_retries_has_found(&s, key, pid, 101, 0));
+        assert_int_equal(open_retries_has_found(&s, key, pid, 101, OPEN_RETRY_NS), pid == 7);
         assert_int_equal(open_retries_find(&s, key, pid, 0), 0);
         assert_false(open_retries_is_used(&s, key, pid, 100, 0));
         assert_true(open_retries_is_recent(&s, pid, 0));
