@@ -8,6 +8,7 @@
 #include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/roles.h"
+#include "fsd/offline/offline_cache.h"
 #include "fsd/tree/resolve.h"
 #include "fskeys/attributes.h"
 
@@ -292,7 +293,11 @@ void listing_set_loaded(struct op *op)
 {
     struct fs *fs = op->fs;
     struct listing *l = op->listing.list;
+    int64_t offline_rev = op->call.is_offline ? offline_cache_watch_rev(fs) : 0;
 
+    /* The offline cache can be older than its response says, and an open directory keeps its listing after the outage. */
+    if (offline_rev && offline_rev < l->rev)
+        l->rev = offline_rev;
     l->is_loaded = true;
     if (l->dir && !state_is_fresh(fs, l->dir->view, ino_key(l->dir), l->rev))
         listing_cache_drop(&fs->table.kept, l->dir);

@@ -224,3 +224,18 @@ def test_a_holder_reads_an_offline_cache_that_has_reached_its_lock(proxy, keepin
         lock(file, fcntl.LOCK_EX)
         with outage(proxy):
             assert read(keeping.at("counter")) == b"5"
+
+
+def test_no_update_is_lost_after_a_listing_that_has_outlasted_an_outage(proxy, keeping, keys):
+    """The listing is from the older offline cache. The counter's name comes after the kernel's first request."""
+    keys.put_all([b"a%d" % n for n in range(500)])
+    assert read(keeping.linearizable("a499")) and read(keeping.at("counter")) == b"1"
+    keeping.wait_idle()
+    with os.scandir(keeping.path) as entries:
+        with outdated_offline_cache(proxy, keeping, keys), outage(proxy):
+            next(entries)
+        keeping.wait_idle()
+        assert "counter" in [entry.name for entry in entries]
+    with open(keeping.at("counter"), "r+b") as file:
+        increment(file, fcntl.flock)
+    assert keys.get(b"counter") == b"6"
