@@ -2,6 +2,7 @@
 /* Subscribes the inode cache to the watch. */
 #include "fsd/cache/attr_state.h"
 #include "common/planted.h"
+#include "fsd/cache/listed_inodes.h"
 #include "fsd/cache/state.h"
 #include "fsd/cache/torn.h"
 
@@ -39,8 +40,10 @@ static void on_events(struct fs *fs, const struct watch_batch *b)
 static void on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t cut_rev)
 {
     (void)cut_rev;
-    for (size_t n = 0; n < count; n++)
+    for (size_t n = 0; n < count; n++) {
         attr_on_event(fs, events[n]);
+        listed_on_attribute_event(fs, events[n]);
+    }
     if (!fs->store->reports_sizes) /* raftd also reports the revision on the watch of the files */
         (void)torn_request_progress(fs);
 }

@@ -186,3 +186,28 @@ struct ino *listed_find(struct fs *fs, struct ino *dir, struct slice component)
 
     return c ? listed_inode(fs, dir, l, c) : NULL;
 }
+
+static bool lists_other_file(struct fs *fs, const struct listing *l, struct slice component, const Mvccpb__KeyValue *kv)
+{
+    const struct child *c = listing_find(l, component);
+    struct attributes a;
+
+    attributes_read(&a, kv, 0, &fs->arena);
+    return c && attributes_id_of(&a, c->create_rev) != listed_file_id(fs, l, c);
+}
+
+void listed_on_attribute_event(struct fs *fs, const Mvccpb__Event *e)
+{
+    struct slice directory, component;
+    struct ino *dir;
+
+    if (!attributes_file_id(slice_of(e->kv->value.data, e->kv->value.len))) /* a file that replaces another has an ID */
+        return;
+    if (!attributes_owner(slice_of(e->kv->key.data, e->kv->key.len), &directory, &component))
+        return;
+    dir = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, directory);
+    if (!dir || !dir->listing || dir->listing->rev >= e->kv->mod_revision)
+        return;
+    if (!dir->listing->is_loaded || lists_other_file(fs, dir->listing, component, e->kv))
+        tell_listing(&fs->teller, dir);
+}

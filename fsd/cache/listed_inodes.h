@@ -26,5 +26,7 @@ struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct list
 struct ino *listed_find(struct fs *fs, struct ino *dir, struct slice component);
 /* Caches the attributes of the subdirectory dir from the listing and its first key, unless they are known. */
 void listed_take_directory(struct fs *fs, struct ino *dir, const struct listing *l, struct slice component, const Mvccpb__KeyValue *first);
+/* Drops a cached listing if this event of an attribute key shows another file, and so perhaps another type, under a listed name. */
+void listed_on_attribute_event(struct fs *fs, const Mvccpb__Event *e);
 
 #endif
