@@ -624,10 +624,14 @@ bool offline_cache_serve(struct fs *fs, const char *path, struct slice request, 
     return offline_tree_serve(&fs->keep->tree, path, request, &header, ret_response);
 }
 
-/* A lock's holder must see the last holder's writes, which the old tree lacks during a download. */
+/* A lock's holder must see the last holder's writes, which the tree lacks during a download or while they are staged. */
 static bool respond(const struct op *op, struct buf *ret_response)
 {
-    if (!offline_cache_is_serving(op->fs) || fence_is_granted_after(op, op->fs->keep->tree.watch_rev))
+    const struct offline_cache *c = op->fs->keep;
+
+    if (!offline_cache_is_serving(op->fs))
+        return false;
+    if ((c->is_downloading || c->staged.rev) && fence_is_granted_after(op, c->tree.watch_rev))
         return false;
     return offline_cache_serve(op->fs, op->call.path, buf_slice(&op->request), ret_response);
 }

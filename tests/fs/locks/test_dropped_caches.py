@@ -239,3 +239,18 @@ def test_no_update_is_lost_after_a_listing_that_has_outlasted_an_outage(proxy, k
     with open(keeping.at("counter"), "r+b") as file:
         increment(file, fcntl.flock)
     assert keys.get(b"counter") == b"6"
+
+
+def test_a_holder_reads_an_offline_cache_that_has_passed_its_lock_without_progress(alone, proxy, keys, mount_on, tmp_path):
+    """In a busy tree, a later event shows that the watch has reached the lock."""
+    keys.put(b"lock", b"")
+    keys.put(b"app/limit", b"10")
+    mount = mount_on(alone, f"keep={tmp_path}/kept", source=proxy.url)
+    mount.wait_idle()
+    with open(mount.at("lock"), "rb") as file, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        proxy.passes = "content"
+        locking = pool.submit(fcntl.flock, file, fcntl.LOCK_SH)
+        wait_until("the lock is granted", lambda: keys.put(b"counter", b"2") and locking.done())
+        with outage(proxy):
+            proxy.passes = None
+            assert read(mount.at("app/limit")) == b"10"
