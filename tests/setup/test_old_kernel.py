@@ -17,7 +17,7 @@ SELECTED = {
     "fs/inotify/test_inotify.py": "another_mount or lazily_unmounted",
     "fs/test_write.py": "long_write or echo_is_one_revision",
     "fs/views/test_watch_view.py": "shell_loop or blocked_reader",
-    "setup/test_run.py": "readme",
+    "setup/test_run.py": "guide_sets_up",
     "sync/test_modes.py": "bind_mount or real_path",
     "sync/test_state.py": "read_only_root",
 }
