@@ -245,7 +245,7 @@ planted-bugs: all tests/sim/test_sim test_alone test_cluster_version test_compac
 	test_rollback test_snapshot test_snapshot_trust tests/scenarios/run
 	$(srcdir)/tests/sim/hunt tests/sim/test_sim $(HUNT_SECONDS)
 .PHONY: planted-bugs
-dist_noinst_SCRIPTS += tests/sim/hunt tests/sim/test_few_seeds.sh
+dist_noinst_SCRIPTS += tests/sim/hunt tests/sim/test_few_seeds.sh tests/sim/test_search.sh
 
 .PHONY: fuzz fuzz-requests
 # Fuzz targets: with --enable-fuzzers for a fuzzer, else as tests over their corpus.
