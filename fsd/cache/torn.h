@@ -16,7 +16,7 @@ bool torn_is(const struct fs *fs, const struct ino *i);
 void torn_await_attributes(struct ino *i, int64_t rev);
 /* Records that this mount has written the attributes of a file whose content was of revision rev. */
 void torn_await_content(struct fs *fs, struct slice key, int64_t rev);
-/* Call it after an event of revision rev has changed the inode. */
+/* Call it after revision rev has changed the inode, so that a progress request follows the events of that revision. */
 void torn_note_event(struct fs *fs, const struct ino *i, int64_t rev);
 /* Call it before the inode loses its name. */
 void torn_note_removal(const struct fs *fs, struct ino *i);

@@ -191,7 +191,8 @@ def test_a_user_reopens_a_removed_file_that_it_has_read_and_written(store, mount
     assert run_as_user(mount, script) == "one\ntwo\nthree\n"
 
 
-def test_a_linearizable_read_shows_no_secret_in_the_plain_tree(store, mount_on, publish):
+@pytest.mark.parametrize("command", ["cat app/f", "ls -l app", "ls -l app; cat app/f"])
+def test_a_linearizable_read_shows_no_secret_in_the_plain_tree(store, mount_on, publish, command):
     publish(*PUBLIC)
     with HalfWatch(store.leader().client_port) as proxy:
         mount = mount_on(None, "allow_other", source=proxy.url)
@@ -199,8 +200,23 @@ def test_a_linearizable_read_shows_no_secret_in_the_plain_tree(store, mount_on, 
         assert read(mount.at("app/f")) == PUBLIC[0]
         proxy.passes = "nothing"
         publish(*SECRET)
-        assert read(mount.linearizable("app/f")) == SECRET[0]
+        sh(command, cwd=mount.linearizable(""))
+        mount.wait_idle(ignore=["watch", "delayed-invalidations"])
         check_whole(mount)
+        assert read(mount.linearizable("app/f")) == SECRET[0]
+
+
+def test_a_linearizable_listing_shows_no_link_as_a_file_in_the_plain_tree(store, mount_on, there):
+    sh("mkdir d; printf old > d/f; ln -s target link", cwd=there.path)
+    with HalfWatch(store.leader().client_port) as proxy:
+        mount = mount_on(None, source=proxy.url)
+        mount.wait_idle()
+        assert read(mount.at("d/f")) == b"old"
+        proxy.passes = "nothing"
+        exchange(there, "link", "d/f")
+        sh("ls d", cwd=mount.linearizable(""))
+        mount.wait_idle(ignore=["watch", "delayed-invalidations"])
+        assert sh("cat d/f", cwd=mount.path, check=False).stdout in ("old", "")  # the link leads nowhere
 
 
 def test_a_plain_read_is_not_older_than_an_earlier_linearizable_one(store, mount_on, keys):
