@@ -66,7 +66,7 @@ class Pinging(h2c.Channel):
 
 
 @pytest.mark.parametrize("order", ["ascending", "descending"])
-def test_a_long_range_is_one_revision_however_long_it_takes(loaded, order):
+def test_a_long_range_arrives_whole_and_in_order(loaded, order):
     with Pinging("127.0.0.1", loaded.client_port, window_bytes=h2c.WINDOW_BYTES) as channel:
         request = h2c.field(1, b"key/") + h2c.field(2, b"key0") + h2c.field(5, 2 if order == "descending" else 0)
         answer = channel.call(servers.RANGE, request)
@@ -156,6 +156,7 @@ def test_long_ranges_share_the_server_and_forget_clients_that_leave(loaded):
         assert len(keys_of(channel.call(servers.RANGE, request))) == KEYS
         channel.close()
     assert loaded.stop() == 0
+    loaded.start()  # other tests share it
 
 
 def ranges_of(txn_response):
