@@ -198,8 +198,10 @@ def children(pid):
         pytest.param("211a34f", "exchange", [RENDER], id="0.7.0-render", marks=pytest.mark.full),
         *(pytest.param("9b0bbb1", mode, [], id=f"0.8.0-{mode}", marks=pytest.mark.full) for mode in MODES),
         pytest.param("9b0bbb1", "exchange", [RENDER], id="0.8.0-render", marks=pytest.mark.full),
-        *(pytest.param("0abef74", mode, [], id=f"0.9.0-{mode}") for mode in MODES),
-        pytest.param("0abef74", "exchange", [RENDER], id="0.9.0-render"),
+        *(pytest.param("0abef74", mode, [], id=f"0.9.0-{mode}", marks=pytest.mark.full) for mode in MODES),
+        pytest.param("0abef74", "exchange", [RENDER], id="0.9.0-render", marks=pytest.mark.full),
+        *(pytest.param("fa9a11e", mode, [], id=f"0.10.0-{mode}") for mode in MODES),
+        pytest.param("fa9a11e", "exchange", [RENDER], id="0.10.0-render"),
     ],
 )
 def test_a_release_that_was_killed_at_any_step_is_taken_over(node, publish, library, tmp_path, release, mode, render):
@@ -228,7 +230,9 @@ def test_a_release_that_was_killed_at_any_step_is_taken_over(node, publish, libr
             return
 
 
-@pytest.mark.parametrize("release", tiers.variants([None, "cd66bab", "f649e04", "8b91541", "211a34f", "9b0bbb1", "0abef74"], [None, "0abef74"]))
+@pytest.mark.parametrize(
+    "release", tiers.variants([None, "cd66bab", "f649e04", "8b91541", "211a34f", "9b0bbb1", "0abef74", "fa9a11e"], [None, "fa9a11e"])
+)
 def test_a_host_returns_from_a_trial_to_its_hidden_copy(node, publish, start, clock, release):
     publish(version("1"))
     host = start(node, "host", "--report=false", clock=clock)

@@ -307,7 +307,9 @@ def test_a_released_raftctl_works_with_todays_raftd(raftd, raftctl, tmp_path, re
         use_offline_commands(Raftctl(raftctl, release, {}), node, tmp_path)
 
 
-@pytest.mark.parametrize("release", releases.by_tier(["d41f0b5", "cd66bab", "f649e04", "8b91541", "211a34f", "9b0bbb1", "0abef74"]))
+@pytest.mark.parametrize(
+    "release", releases.by_tier(["d41f0b5", "cd66bab", "f649e04", "8b91541", "211a34f", "9b0bbb1", "0abef74", "fa9a11e"])
+)
 def test_a_directory_that_a_release_synced_is_taken_over(raftd, raftctl, tmp_path, release):
     with servers.Node(raftd, tmp_path) as node:
         for value, program in enumerate([releases.program("raftctl", release), raftctl]):
