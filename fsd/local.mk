@@ -5,6 +5,7 @@ noinst_LIBRARIES += libfsd-pure.a libfsd.a
 fsd_pure_libs = libfsd-pure.a $(fskeys_libs)
 fsd_libs = libfsd.a $(fsd_pure_libs) $(FUSE_LIBS)
 libfsd_pure_a_SOURCES = \
+	fsd/inode/absent_names.c fsd/inode/absent_names.h \
 	fsd/inode/commit.c fsd/inode/commit.h \
 	fsd/inode/dir_identity.c fsd/inode/dir_identity.h \
 	fsd/inode/estale.c fsd/inode/estale.h \

@@ -774,6 +774,7 @@ void state_drop_all(struct fs *fs)
 {
     struct ino *i, *next;
 
+    absent_names_clear(&fs->table.absent);
     HASH_ITER (by_id, fs->table.ids, i, next) {
         if (!(i->view->local || i->view->rev) || i->retired)
             continue;

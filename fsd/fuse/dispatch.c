@@ -2,6 +2,8 @@
 #include "fsd/fuse/dispatch.h"
 
 #include <errno.h>
+#include <string.h>
+#include <sys/utsname.h>
 
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
@@ -27,6 +29,14 @@
 const struct view_ops *const dispatch_views[VIEW_OPS_PAST + 1] = {&tree_view_ops,  &tree_view_ops,   &leases_view_ops, &revisions_view_ops,
                                                                   &watch_view_ops, &status_view_ops, &past_view_ops};
 
+/* From Linux commit c9ba789dad15 until its revert c12bbaf7c2d1, which only late releases of 7.1 have. The protocol does not show it. */
+static bool keeps_absent_names(void)
+{
+    struct utsname u;
+
+    return uname(&u) == 0 && strverscmp(u.release, "6.19") >= 0 && strverscmp(u.release, "7.2") < 0;
+}
+
 static void on_init(void *userdata, struct fuse_conn_info *conn)
 {
     struct fs *fs = userdata;
@@ -34,6 +44,7 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
     conn->max_background = BACKGROUND_MAX;
     fs->teller.can_expire = conn->proto_minor >= EXPIRE_MINOR;
     fs->splices_pages = conn->proto_minor >= SPLICE_MINOR;
+    fs->keeps_absent = keeps_absent_names();
     fs->has_streams = conn->proto_minor >= STREAM_MINOR;
     fs->piece_bytes = conn->proto_minor >= MAX_PAGES_MINOR ? PIECE_BYTES : SMALL_PIECE_BYTES;
     /* Makes the kernel revalidate expired attributes before it reads cached pages. */

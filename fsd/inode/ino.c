@@ -178,6 +178,7 @@ void ino_table_fini(struct ino_table *t)
 
     HASH_ITER (by_id, t->ids, i, next)
         ino_free(t, i);
+    absent_names_clear(&t->absent);
 }
 
 struct ino *ino_by_id(struct ino_table *t, uint64_t id)

@@ -15,6 +15,7 @@
 #include <uthash.h>
 
 #include "common/slice.h"
+#include "fsd/inode/absent_names.h"
 #include "fsd/inode/dir_identity.h"
 #include "fsd/inode/fh.h"
 #include "fsd/inode/listing_cache.h"
@@ -171,6 +172,7 @@ struct ino_table {
     TAILQ_HEAD(, ino) lru; /* least recently used first */
     uint64_t value_bytes, value_bytes_max;
     struct listing_cache kept;
+    struct absent_names absent;
 };
 
 /* root_key: the mount's prefix. The root is there for good. */

@@ -3,6 +3,7 @@
 
 #include "common/clock.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/store.h"
 #include "fsd/client/watch.h"
 #include "fsd/tree/tree.h"
 
@@ -44,6 +45,35 @@ bool known_name_is_absent(struct op *op)
         return false;
     op->rev = miss->rev;
     return true;
+}
+
+bool known_name_keeps_absent(const struct fs *fs, const struct ino *dir)
+{
+    return fs->keeps_absent && dir->view == VIEW_PLAIN; /* a past revision needs no invalidation */
+}
+
+void known_name_remember_absent(struct op *op)
+{
+    if (buf_len(&op->key) && known_name_keeps_absent(op->fs, op->parent))
+        absent_names_add(&op->fs->table.absent, op->parent->id, buf_slice(&op->key), op->rev, loop_now_ns(op->fs->loop));
+}
+
+bool known_name_recall_absent(struct op *op)
+{
+    const struct fs *fs = op->fs;
+    int64_t rev = absent_names_find(&fs->table.absent, op->parent->id, buf_slice(&op->key), loop_now_ns(fs->loop));
+
+    if (!rev || !heard_allows(&fs->store->heard, buf_slice(&op->key), rev))
+        return false;
+    if (buf_len(&op->end) && !heard_allows(&fs->store->heard, buf_slice(&op->end), rev))
+        return false;
+    op->rev = rev;
+    return true;
+}
+
+void known_name_forget_absent(struct op *op)
+{
+    absent_names_remove(&op->fs->table.absent, buf_slice(&op->key));
 }
 
 /* The kernel repeats a system call only once, so its lookups must not give an outdated inode again. */

@@ -6,6 +6,9 @@
  * The results are those of a plain read: they need a watch that has delivered every revision that the mount has seen. A name that programs
  * lock with (won_name.h) is never served from here, because its removal by another client must show at once.
  *
+ * Linux 6.19 to 7.1 ignore the invalidation of a name that they have cached as absent. raftfs then remembers such names in the kernel's
+ * place. Like the kernel's cache, that memory is as new as the watch, and stays valid while the watch is disconnected.
+ *
  * All functions are about the name that op has resolved (resolve.h).
  */
 #ifndef FSD_TREE_KNOWN_NAME_H
@@ -24,6 +27,14 @@ struct missed_lookup {
 void known_name_note_absent(struct op *op);
 /* Returns, once, whether the caller's own lookup has just found the name absent. Then it sets op->rev. */
 bool known_name_is_absent(struct op *op);
+/* Returns whether raftfs, and not the kernel, caches the absent names of this directory. */
+bool known_name_keeps_absent(const struct fs *fs, const struct ino *dir);
+/* Caches that the name is absent at op->rev. */
+void known_name_remember_absent(struct op *op);
+/* Returns whether the name is cached as absent, and neither an event nor a response has shown it since. Then it sets op->rev. */
+bool known_name_recall_absent(struct op *op);
+/* Drops the cached absence before a call changes the name. If that call finds the name taken, the next lookup must find it too. */
+void known_name_forget_absent(struct op *op);
 /* Returns whether the name has a cached file that this mount has created without O_EXCL, or renamed there. Then it sets op->ino. */
 bool known_name_is_file(struct op *op);
 

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/inode/absent_names.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+
+#include "common/mem.h"
+
+struct absent_name {
+    UT_hash_handle hh;
+    uint64_t dir_id;
+    int64_t rev, until_ns;
+    uint8_t key[];
+};
+
+static struct absent_name *find(const struct absent_names *t, struct slice key)
+{
+    struct absent_name *e;
+
+    HASH_FIND(hh, t->entries, key.data, key.len, e);
+    return e;
+}
+
+static void erase(struct absent_names *t, struct absent_name *e)
+{
+    t->bytes -= sizeof *e + e->hh.keylen;
+    HASH_DELETE(hh, t->entries, e);
+    free(e);
+}
+
+static bool is_oldest_due(const struct absent_names *t, int64_t now_ns)
+{
+    return t->entries && (t->entries->until_ns <= now_ns || t->bytes > ABSENT_NAMES_BYTES_MAX);
+}
+
+void absent_names_add(struct absent_names *t, uint64_t dir_id, struct slice key, int64_t rev, int64_t now_ns)
+{
+    struct absent_name *e = mem_zero(sizeof *e + key.len);
+
+    absent_names_remove(t, key);
+    e->dir_id = dir_id;
+    e->rev = rev;
+    e->until_ns = now_ns + ABSENT_NAME_NS;
+    memcpy(e->key, key.data, key.len);
+    HASH_ADD_KEYPTR(hh, t->entries, e->key, key.len, e);
+    t->bytes += sizeof *e + key.len;
+    while (is_oldest_due(t, now_ns))
+        erase(t, t->entries);
+}
+
+int64_t absent_names_find(const struct absent_names *t, uint64_t dir_id, struct slice key, int64_t now_ns)
+{
+    const struct absent_name *e = find(t, key);
+
+    return e && e->dir_id == dir_id && now_ns < e->until_ns ? e->rev : 0;
+}
+
+void absent_names_remove(struct absent_names *t, struct slice key)
+{
+    struct absent_name *e = find(t, key);
+
+    if (e)
+        erase(t, e);
+}
+
+void absent_names_clear(struct absent_names *t)
+{
+    while (t->entries)
+        erase(t, t->entries);
+}
