@@ -109,6 +109,7 @@ struct ino {
     struct listing *listing;  /* a directory: what stands for it (listing_cache.h) */
     uint32_t open_dirs;       /* a directory: the number of its handles */
     uint32_t listing_readers; /* those of them that read through the kernel's cache */
+    bool was_listed;          /* a directory: it has had a handle, so a program may have a copy of its names */
     bool looked_up;           /* somebody has looked a name in it up, since it was last read */
     struct read_reuse read_reuse; /* below .linearizable/ */
     uint64_t notice;          /* the last one about it: until it is delivered, the kernel may believe an older size */

@@ -9,6 +9,7 @@ struct reporter {
     void (*report)(void *arg, const struct file_action *a);
     void *arg;
     struct slice moved; /* the directory that is renamed; only those below it are reported, as is_moved. Otherwise empty. */
+    struct slice arrived; /* the directory that is reported as is_arrival, and not as removed. Otherwise empty. */
 };
 
 /* The deleted keys of a revision, or the written ones. */
@@ -28,13 +29,18 @@ static bool is_parent_marker(const struct key_change *c, struct slice deleted_to
     return slice_ends_with_slash(c->key) && slice_has_prefix(deleted_top, c->key);
 }
 
+static bool is_on_side(const struct key_change *c, bool deleted, struct slice deleted_top)
+{
+    return c->is_deleted == deleted && !c->is_replaced && !is_parent_marker(c, deleted_top);
+}
+
 static struct side summarize(const struct key_change *changes, size_t count, bool deleted, struct slice deleted_top)
 {
     struct side s = {.is_one_tree = true};
 
     for (size_t i = 0; i < count; i++) {
         const struct key_change *c = &changes[i];
-        if (c->is_deleted != deleted || is_parent_marker(c, deleted_top))
+        if (!is_on_side(c, deleted, deleted_top))
             continue;
         if (!s.count++ || c->key.len < s.top.len) {
             s.top = c->key;
@@ -43,7 +49,7 @@ static struct side summarize(const struct key_change *changes, size_t count, boo
         }
     }
     for (size_t i = 0; i < count && s.count > 1; i++)
-        if (changes[i].is_deleted == deleted && !is_parent_marker(&changes[i], deleted_top))
+        if (is_on_side(&changes[i], deleted, deleted_top))
             s.is_one_tree = s.is_one_tree && slice_ends_with_slash(s.top) && slice_has_prefix(changes[i].key, s.top);
     return s;
 }
@@ -66,13 +72,27 @@ static bool looks_like_rename(const struct side *deleted, const struct side *wri
     return !is_below(deleted->top, written->top) && !is_below(written->top, deleted->top);
 }
 
+/* Returns the number of replaced keys. An exchange has several, and raftd's move onto an empty directory has one: its marker. */
+static size_t count_replaced(const struct key_change *changes, size_t count, struct slice *ret_last)
+{
+    size_t found = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        if (!changes[i].is_replaced)
+            continue;
+        *ret_last = changes[i].key;
+        found++;
+    }
+    return found;
+}
+
 /* ---- directories ---- */
 
 /* Reports the directories of key whose prefixes are longer than kept_len, innermost first. */
 static void report_vanished(const struct reporter *to, struct slice key, size_t kept_len)
 {
     for (size_t len = key.len; len > kept_len && len > to->moved.len; len--)
-        if (key.data[len - 1] == '/')
+        if (key.data[len - 1] == '/' && !slice_equal(slice_of(key.data, len), to->arrived))
             to->report(to->arg, &(struct file_action){
                                     .kind = ACTION_REMOVE, .is_dir = true, .is_moved = to->moved.len > 0, .key = slice_of(key.data, len)});
 }
@@ -80,9 +100,13 @@ static void report_vanished(const struct reporter *to, struct slice key, size_t 
 /* Reports the directories of key whose prefixes are longer than kept_len, outermost first. */
 static void report_appeared(const struct reporter *to, struct slice key, size_t kept_len)
 {
-    for (size_t len = kept_len + 1; len <= key.len; len++)
-        if (key.data[len - 1] == '/')
-            to->report(to->arg, &(struct file_action){.kind = ACTION_CREATE, .is_dir = true, .key = slice_of(key.data, len)});
+    for (size_t len = kept_len + 1; len <= key.len; len++) {
+        struct file_action a = {.kind = ACTION_CREATE, .is_dir = true, .key = slice_of(key.data, len)};
+        if (key.data[len - 1] != '/')
+            continue;
+        a.is_arrival = slice_equal(a.key, to->arrived);
+        to->report(to->arg, &a);
+    }
 }
 
 static int compare_changes(const void *a, const void *b)
@@ -149,14 +173,19 @@ static void report_rename(const struct reporter *to, const struct side *deleted,
 void actions_of_revision(const struct key_change *changes, size_t count, void (*report)(void *arg, const struct file_action *a), void *arg)
 {
     struct side deleted = summarize(changes, count, true, slice_of(NULL, 0)), written = summarize(changes, count, false, deleted.top);
-    const struct reporter to = {.report = report, .arg = arg};
+    struct reporter to = {.report = report, .arg = arg};
+    struct slice replaced = {0};
+    size_t replaced_count = count_replaced(changes, count, &replaced);
+    bool is_rename = looks_like_rename(&deleted, &written);
 
-    if (looks_like_rename(&deleted, &written)) {
+    if (is_rename && !replaced_count) {
         if (slice_ends_with_slash(deleted.top))
-            report_directories(&(struct reporter){report, arg, deleted.top}, changes, count, true);
+            report_directories(&(struct reporter){.report = report, .arg = arg, .moved = deleted.top}, changes, count, true);
         report_rename(&to, &deleted, &written);
         return;
     }
+    if (is_rename && replaced_count == 1 && slice_equal(replaced, written.top))
+        to.arrived = replaced;
     for (size_t i = count; i-- > 0;)
         if (was_file(&changes[i]) && !is_file(&changes[i]))
             report(arg, &(struct file_action){.kind = ACTION_REMOVE, .key = changes[i].key});

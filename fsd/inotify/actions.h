@@ -15,6 +15,7 @@
 struct key_change {
     struct slice key;
     bool is_deleted;
+    bool is_replaced;    /* with is_deleted: the revision also writes the key again */
     bool is_new;         /* the key was created */
     bool is_empty;       /* its value is empty */
     bool had_value;      /* its previous value was not empty; a marker with a value is also the file %empty */
@@ -29,6 +30,7 @@ struct file_action {
     bool is_dir;      /* keys end with '/', as does that of a file named %empty */
     bool has_content; /* for a created file */
     bool is_moved;    /* the removal of a directory that is part of a rename, so that only its own watchers need an event */
+    bool is_arrival;  /* the creation of a directory that a move has put in the place of an empty one */
     struct slice key, to;
     uint32_t digest, to_digest; /* for the rename of a file: as in struct key_change */
     int64_t rev;                /* for a creation, write or attribute change that a scan found (key_index.h); otherwise 0 */

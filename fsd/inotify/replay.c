@@ -317,18 +317,21 @@ static void drop_changes(struct replay_queue *all)
 }
 
 /* An exchange of two directories deletes a key and then writes it again in one revision. */
-static bool stays_deleted(const struct replay_queue *all, const struct key_change *c)
+static bool is_replaced(const struct replay_queue *all, const struct key_change *c)
 {
     const struct key_version *v = key_index_find(rescan_index(all->rescan), c->key);
 
-    return c->is_deleted && !(v && v->mod_rev == all->change_rev);
+    return c->is_deleted && v && v->mod_rev == all->change_rev;
 }
 
 static void finish_revision(struct replay_queue *all)
 {
-    for (size_t i = 0; i < all->change_count; i++)
-        if (stays_deleted(all, &all->changes[i]))
-            rescan_on_delete(all->rescan, all->changes[i].key);
+    for (size_t i = 0; i < all->change_count; i++) {
+        struct key_change *c = &all->changes[i];
+        c->is_replaced = is_replaced(all, c);
+        if (c->is_deleted && !c->is_replaced)
+            rescan_on_delete(all->rescan, c->key);
+    }
     replay_plan_revision(all);
     drop_changes(all);
 }

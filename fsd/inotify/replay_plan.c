@@ -23,6 +23,14 @@ static void place_fini(struct place *p)
     buf_fini(&p->name);
 }
 
+static void place_set_unwatched(struct place *p)
+{
+    buf_clear(&p->dir);
+    buf_clear(&p->name);
+    buf_append_text(&p->name, "moved");
+    p->is_unwatched = true;
+}
+
 static void find_place(const struct fs *fs, struct slice key, bool is_dir, bool is_hidden, struct place *ret_place)
 {
     struct slice root = buf_slice(&fs->root), dir = ns_parent(key, root);
@@ -76,7 +84,8 @@ static struct ino *hold_removed(struct replay_queue *all, const struct view *vie
 struct placed_action {
     struct file_action a;
     struct place at, to;
-    bool keeps_inode; /* the inode that the key has now is not the removed one */
+    bool keeps_inode;    /* the inode that the key has now is not the removed one */
+    struct ino *removed; /* with keeps_inode: the removed one, or NULL; not owned */
 };
 
 static void placed_action_fini(struct placed_action *p)
@@ -144,7 +153,11 @@ static struct replay *replay_new(struct replay_queue *all, const struct view *vi
     r->last_write = all->fs->ops->writes;
     if ((a->kind == ACTION_REMOVE || a->kind == ACTION_RENAME) && !p->keeps_inode)
         r->removed = hold_removed(all, view, a, a->key);
-    if (a->kind == ACTION_RENAME)
+    if (p->removed) {
+        ino_hold(p->removed);
+        r->removed = p->removed;
+    }
+    if (a->kind == ACTION_RENAME && !p->to.is_unwatched)
         r->replaced = hold_removed(all, view, a, a->to);
     return r;
 }
@@ -152,7 +165,7 @@ static struct replay *replay_new(struct replay_queue *all, const struct view *vi
 /* Returns whether the kernel knows the changed inode, or the directory that a rename moves it to. */
 static bool knows_inode_or_destination(struct fs *fs, const struct view *view, const struct placed_action *p)
 {
-    if (find_known(fs, view, p->a.is_dir ? INO_DIR : INO_FILE, p->a.key))
+    if (p->removed || find_known(fs, view, p->a.is_dir ? INO_DIR : INO_FILE, p->a.key))
         return true;
     return p->a.kind == ACTION_RENAME && find_known(fs, view, INO_DIR, buf_slice(&p->to.dir));
 }
@@ -205,31 +218,77 @@ static void plan_namesake(struct replay_queue *all, const struct view *view, str
     (void)enqueue_placed(all, view, &p);
 }
 
-/* Reports a directory as removed and created, because the watches on `old`, its former inode, get no more events. old may be NULL. */
-static void plan_renewal(struct replay_queue *all, const struct view *view, struct slice prefix, struct ino *old)
+static void plan_new_directory(struct replay_queue *all, const struct view *view, struct slice prefix)
 {
     CLEANUP(placed_action_fini) struct placed_action p = {.keeps_inode = true};
-    struct replay *removal;
 
-    place_action(all, &(struct file_action){.kind = ACTION_REMOVE, .is_dir = true, .key = prefix}, &p);
-    removal = enqueue_placed(all, view, &p);
-    if (removal && old) {
-        ino_hold(old);
-        removal->removed = old;
-    }
-    p.a.kind = ACTION_CREATE;
+    place_action(all, &(struct file_action){.kind = ACTION_CREATE, .is_dir = true, .key = prefix}, &p);
     (void)enqueue_placed(all, view, &p);
+}
+
+/* Reports a directory as removed and created, because the watches on `old`, its former inode, get no more events. */
+static void plan_renewal(struct replay_queue *all, struct ino *old)
+{
+    CLEANUP(placed_action_fini) struct placed_action p = {.keeps_inode = true, .removed = old};
+
+    place_action(all, &(struct file_action){.kind = ACTION_REMOVE, .is_dir = true, .key = ino_key(old)}, &p);
+    (void)enqueue_placed(all, old->view, &p);
+    plan_new_directory(all, old->view, ino_key(old));
+}
+
+/* Ends the watches on a moved directory's old inode. Its parent gets no event. */
+static void plan_end_of_watches(struct replay_queue *all, struct ino *old)
+{
+    CLEANUP(placed_action_fini)
+    struct placed_action p = {.a = {.kind = ACTION_REMOVE, .is_dir = true, .key = ino_key(old)}, .keeps_inode = true, .removed = old};
+
+    place_set_unwatched(&p.at);
+    (void)enqueue_placed(all, old->view, &p);
+}
+
+/* Reports a directory as moved here from outside the tree. */
+static void plan_arrival(struct replay_queue *all, const struct view *view, struct slice prefix)
+{
+    CLEANUP(placed_action_fini) struct placed_action p = {.keeps_inode = true};
+
+    place_action(all, &(struct file_action){.kind = ACTION_RENAME, .is_dir = true, .key = prefix, .to = prefix}, &p);
+    place_set_unwatched(&p.at);
+    (void)enqueue_placed(all, view, &p);
+}
+
+/*
+ * Unlike on a disk, a moved directory gets a new inode. So the watches on the old one end, and a creation asks for new ones. A program that
+ * has listed the directory would miss what is deleted before it has those. An unpaired move makes it drop its copy.
+ */
+static void plan_directory_move(struct replay_queue *all, const struct view *view, const struct file_action *move)
+{
+    struct ino *old = hold_removed(all, view, move, move->key);
+    CLEANUP(placed_action_fini) struct placed_action p = {.keeps_inode = true, .removed = old};
+    bool is_unpaired = old && old->was_listed;
+
+    place_action(all, move, &p);
+    if (is_unpaired)
+        place_set_unwatched(&p.to);
+    (void)enqueue_placed(all, view, &p);
+    if (is_unpaired)
+        plan_arrival(all, view, move->to);
+    if (!old)
+        return;
+    plan_end_of_watches(all, old);
+    plan_new_directory(all, view, move->to);
+    ino_release(&all->fs->table, old);
 }
 
 static void plan_directory(struct replay_queue *all, const struct view *view, const struct file_action *a)
 {
-    const struct replay *r;
-
     if (a->kind == ACTION_CREATE || a->kind == ACTION_RENAME)
         plan_namesake(all, view, a->kind == ACTION_RENAME ? a->to : a->key, ACTION_REMOVE);
-    r = replay_enqueue_in(all, view, a);
-    if (r && a->kind == ACTION_RENAME && r->removed) /* the moved directory has a new inode, unlike on a disk */
-        plan_renewal(all, view, a->to, r->removed);
+    if (a->is_arrival)
+        plan_arrival(all, view, a->key);
+    if (a->kind == ACTION_RENAME)
+        plan_directory_move(all, view, a);
+    else
+        (void)replay_enqueue_in(all, view, a);
     if (a->kind == ACTION_REMOVE || a->kind == ACTION_RENAME)
         plan_namesake(all, view, a->key, ACTION_CREATE);
 }
@@ -274,7 +333,7 @@ void replay_plan_replaced_dirs(struct replay_queue *all)
     while ((dir = replaced_dirs_take_due(all))) {
         struct ino *later = replaced_dirs_take(all, dir->view, ino_key(dir));
         if (key_index_is_older(index, ino_key(dir), INT64_MAX)) /* otherwise it is gone, and that has been reported */
-            plan_renewal(all, dir->view, ino_key(dir), dir);
+            plan_renewal(all, dir);
         if (later)
             ino_release(&all->fs->table, later);
         ino_release(&all->fs->table, dir);
@@ -302,9 +361,9 @@ static void plan_doubtful_directory(struct replay_queue *all, const struct file_
 /* The watches do not follow the directory, so they end. Its parent gets no event. */
 static void plan_moved_subdirectory(struct replay_queue *all, const struct file_action *a)
 {
-    CLEANUP(placed_action_fini) struct placed_action p = {.a = *a, .at.is_unwatched = true};
+    CLEANUP(placed_action_fini) struct placed_action p = {.a = *a};
 
-    buf_append_text(&p.at.name, "moved");
+    place_set_unwatched(&p.at);
     for (const struct view *view = view_next(NULL); view; view = view_next(view))
         if (find_known(all->fs, view, INO_DIR, a->key))
             (void)enqueue_placed(all, view, &p);

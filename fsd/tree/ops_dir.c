@@ -144,6 +144,7 @@ void tree_open_listing(fuse_req_t req, struct ino *i, struct fuse_file_info *fi,
      */
     fi->cache_readdir = d->cached = (i->view->rev || (i->view->local && fs_watch_is_up(fs))) && !(kept && kept->count > INODES_RUN);
     i->open_dirs++;
+    i->was_listed = true;
     i->listing_readers += d->cached;
     dir_take(d, kept);
     fi->keep_cache = d->cached && d->listing && state_is_invalidated(fs, i);

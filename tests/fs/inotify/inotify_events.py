@@ -32,6 +32,7 @@ class Watcher:
 
     def __init__(self, *paths, names=NAMES):
         self.names = names
+        self.cookies = []  # of the moves
         self.fd = LIBC.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
         for path in paths:
             assert LIBC.inotify_add_watch(self.fd, os.fsencode(path), sum(names)) >= 0, os.strerror(ctypes.get_errno())
@@ -44,7 +45,8 @@ class Watcher:
         assert select.select([self.fd], [], [], WAIT_SECONDS)[0], "nothing is heard"
         data, at, found = os.read(self.fd, 65536), 0, []
         while at < len(data):
-            _, mask, _, size = HEADER.unpack_from(data, at)
+            _, mask, cookie, size = HEADER.unpack_from(data, at)
+            self.cookies += [cookie] if cookie else []
             name = data[at + HEADER.size : at + HEADER.size + size].rstrip(b"\0").decode()
             found += [(text, name + "/" * bool(mask & ISDIR)) for bit, text in self.names.items() if mask & bit]
             at += HEADER.size + size

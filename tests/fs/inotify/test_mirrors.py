@@ -10,6 +10,7 @@ import pytest
 import raftctl
 import servers
 from conftest import Keys, sh, wait_until, write
+from inotify.follower import DIRECTORY, Follower
 from inotify.inotify_events import WITH_ATTRIB, WRITTEN, watching
 from random_calls import RENAME_EXCHANGE, renameat2
 from timers import paused
@@ -88,12 +89,46 @@ def test_a_published_change_of_a_link_is_reported(store, here, prefix, tmp_path)
     assert os.readlink(here.at("site/current")) == "v2"
 
 
-def test_the_watchers_of_a_moved_directory_learn_that_they_need_new_watches(here, there):
+@pytest.mark.parametrize("is_listed", [False, True])
+def test_the_watchers_of_a_moved_directory_learn_that_they_need_new_watches(here, there, is_listed):
     sh("mkdir old", cwd=there.path)
     settle(here)
+    if is_listed:
+        os.listdir(here.at("old"))
     with watching(here.path, here.at("old")) as watcher:
         sh("mv old new", cwd=there.path)
-        assert events_of(here, watcher) == [("from", "old/"), ("to", "new/"), ("gone", ""), ("delete", "new/"), ("create", "new/")]
+        assert events_of(here, watcher) == [("from", "old/"), ("to", "new/"), ("gone", ""), ("create", "new/")]
+        assert (watcher.cookies[0] == watcher.cookies[1]) != is_listed
+
+
+INTO_PLACE = {
+    "mv staging/shop sites": [("to", "shop/")],
+    "mv -T staging/shop sites/empty": [("to", "empty/")],
+    "mv sites/blog old; mv staging/shop sites/blog": [("from", "blog/"), ("to", "blog/")],
+    "rm -r sites/blog; mv staging/shop sites/blog": [("delete", "blog/"), ("to", "blog/")],
+}
+
+
+@pytest.mark.parametrize("visit", ["stat staging/shop sites/*", "ls -R"])
+@pytest.mark.parametrize("command", INTO_PLACE)
+def test_a_directory_that_is_renamed_into_place_is_not_reported_as_deleted(here, there, command, visit):
+    sh("mkdir -p staging/shop sites/empty sites/blog; echo 1 >staging/shop/f; echo 2 >sites/blog/f", cwd=there.path)
+    settle(here)
+    sh(visit, cwd=here.path)
+    with watching(here.path, here.at("sites")) as watcher:
+        sh(command, cwd=there.path)
+        found = [event for event in events_of(here, watcher) if event[1] != "old/"]
+    assert found == [*INTO_PLACE[command], ("create", INTO_PLACE[command][-1][1])]
+
+
+def test_a_mirror_drops_what_is_deleted_just_after_a_move(here, there):
+    sh("mkdir old; echo 1 >old/f; echo 2 >old/g", cwd=there.path)
+    settle(here)
+    with contextlib.closing(Follower(here.path)) as mirror:
+        sh("mv old new; rm new/f", cwd=there.path)
+        settle(here)
+        mirror.catch_up()
+        assert mirror.copy == {(): DIRECTORY, ("new",): DIRECTORY, ("new", "g"): b"2\n"}
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)

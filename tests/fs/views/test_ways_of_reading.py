@@ -26,9 +26,10 @@ CHUNK = 1 << 20
 SIZES = [9, 4096, 30, 10, 150000, 5000, 9, 8192, 12]
 # Programs fall back to read(2) after these, if nothing has been copied yet.
 FALL_BACK = (errno.EINVAL, errno.EXDEV, errno.ESPIPE)
-# Linux 7.2 replaces the error of a page read. busybox and Python fall back after this one too.
+# These kernels replace the error of a page read. busybox and Python fall back after this one too.
+REPORTS_EIO = os.uname().release.startswith(("6.19.", "7.0.", "7.1.", "7.2."))
+SPLICE_FALL_BACK = FALL_BACK + ((errno.EIO,) if REPORTS_EIO else ())
 IS_LINUX_7_2 = os.uname().release.startswith("7.2.")
-SPLICE_FALL_BACK = FALL_BACK + ((errno.EIO,) if IS_LINUX_7_2 else ())
 READERS = ["defaults", "default_permissions", "inotify", "inotify,default_permissions"]
 
 pytestmark = pytest.mark.skipif(not shutil.which("busybox"), reason="needs busybox")

@@ -19,13 +19,15 @@ static void record_action(void *arg, const struct file_action *a)
         buf_append_text(out, "%empty");
     if (a->kind == ACTION_RENAME)
         buf_printf(out, " %.*s", (int)a->to.len, (const char *)a->to.data);
+    if (a->is_arrival)
+        buf_append_text(out, " by a move");
     if (a->kind == ACTION_CREATE && a->has_content)
         buf_append_text(out, " with content");
 }
 
 /*
- * Each word of `text` is a sign and a key: '-' deleted, '+' created, '=' overwritten. A '.' after the sign means an empty value. The
- * root and /x/ exist before and after the revision; other directories only where a key says so.
+ * Each word of `text` is a sign and a key: '-' deleted, '~' deleted before it is created again, '+' created, '=' overwritten. A '.' after
+ * the sign means an empty value. The root and /x/ exist before and after the revision; other directories only where a key says so.
  */
 static void check_actions(const char *text, const char *expected)
 {
@@ -37,10 +39,11 @@ static void check_actions(const char *text, const char *expected)
         size_t len = strcspn(word, " ");
         bool is_empty = word[1] == '.';
         changes[count] = (struct key_change){.key = slice_of(word + 1 + is_empty, len - 1 - is_empty),
-                                             .is_deleted = *word == '-',
+                                             .is_deleted = *word == '-' || *word == '~',
                                              .is_new = *word == '+',
-                                             .is_empty = is_empty || *word == '-'};
+                                             .is_empty = is_empty || *word == '-' || *word == '~'};
         changes[count].existing_len = slice_has_prefix(changes[count].key, slice_of_text("/x/")) ? 3 : 1;
+        changes[count].is_replaced = *word == '~';
         word += len + strspn(word + len, " ");
     }
     actions_of_revision(changes, count, record_action, &found);
@@ -66,6 +69,8 @@ static void each_change_becomes_an_action(void **state)
         {"-/d/", "remove /d/"},
         {"+/a =/b", "make /a with content, write /b"},
         {"-/d/ -/d/a -/d/b/c", "remove /d/b/c, remove /d/a, remove /d/b/, remove /d/"},
+        {"-/d/ -/d/f ~/e/ +./e/ +./e/f", "remove /d/f, remove /d/, make /e/ by a move, make /e/f"},
+        {"~/d/ -/d/f ~/e/ +./d/ +./e/ +./e/f", "remove /d/f, remove /e/, remove /d/, make /d/, make /e/, make /e/f"}, /* an exchange */
         {"-/d/a -/d/b +/d", "remove /d/b, remove /d/a, remove /d/, make /d with content"},
     };
 
