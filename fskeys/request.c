@@ -220,6 +220,7 @@ void request_watch(struct buf *out, struct slice key, struct slice end, int64_t 
     wire_int(out, 3, rev);
     wire_bool(out, 8, true); /* fragment, so that a revision may have any size */
     wire_bool(out, 1000, true);
+    wire_bool(out, 1003, flags & WATCH_AUTHORS);
     wire_bool(out, 1004, of_tree);
     wire_bool(out, 1005, of_tree);
     wire_bool(out, 1006, of_tree);

@@ -428,6 +428,11 @@ static int64_t resume_rev(const struct fs *fs)
     return fs->watch->needs_progress && rev > 1 && rev >= fs->store->seen_rev ? rev - 1 : rev;
 }
 
+static unsigned tree_flags(const struct fs *fs)
+{
+    return WATCH_OF_TREE | (fs->keep ? WATCH_LARGE_VALUES : 0) | (fs->options.inotify ? WATCH_AUTHORS : 0);
+}
+
 static void open_watch(struct fs *fs)
 {
     CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_of(buf_slice(&fs->root));
@@ -450,7 +455,7 @@ static void open_watch(struct fs *fs)
 
         w->repeated_rev = w->rev;
         if (ranges.list[i].part == DIRECTORY_FILES)
-            add_watch(fs, from, end, rev, WATCH_OF_TREE | (fs->keep ? WATCH_LARGE_VALUES : 0));
+            add_watch(fs, from, end, rev, tree_flags(fs));
         else /* if it started in the future, no progress would show that the tree's watch has caught up */
             add_watch(fs, from, end, rev && rev < w->rev ? rev : w->rev, 0);
     }

@@ -306,6 +306,7 @@ static void add_change(struct replay_queue *all, const Mvccpb__Event *e)
     c.key.data = key;
     all->changes[all->change_count++] = c;
     all->change_rev = kv->mod_revision;
+    all->is_by_mount = kv->author && kv->author->acts_for.len; /* only a mount acts for a local user */
 }
 
 static void drop_changes(struct replay_queue *all)

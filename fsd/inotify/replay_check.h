@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reads from the store what the key index does not have: whether a directory has appeared or vanished, if the index is incomplete; and whether a
- * rename has changed a file's content, if a digest is missing.
+ * rename has changed a file's content, if a digest is missing and no mount has made it.
  */
 #ifndef FSD_INOTIFY_REPLAY_CHECK_H
 #define FSD_INOTIFY_REPLAY_CHECK_H

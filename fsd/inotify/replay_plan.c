@@ -293,18 +293,24 @@ static void plan_directory(struct replay_queue *all, const struct view *view, co
         plan_namesake(all, view, a->key, ACTION_CREATE);
 }
 
-/* One revision can also delete a file and write an unrelated one. A program that repeats the move then needs a write too. */
+/*
+ * One revision can also delete a file and write an unrelated one. A program that repeats the move then needs a write too. A mount makes
+ * such a revision only by a rename, so no content has to be downloaded for it.
+ */
 static void plan_write_after_move(struct replay_queue *all, const struct view *view, const struct file_action *move)
 {
     bool has_digests = move->digest && move->to_digest;
+    bool has_gap = key_index_has_gap(rescan_index(all->rescan)); /* the source may have an unreported write */
     struct replay *r;
 
     if (has_digests && move->digest == move->to_digest)
         return;
+    if (!has_digests && !has_gap && all->is_by_mount)
+        return;
     r = replay_enqueue_in(all, view, &(struct file_action){.kind = ACTION_WRITE, .key = move->to});
     if (!r)
         return;
-    r->needs_check = !has_digests && !key_index_has_gap(rescan_index(all->rescan)); /* the source may have an unreported write */
+    r->needs_check = !has_digests && !has_gap;
     buf_append_slice(&r->moved_key, move->key);
 }
 

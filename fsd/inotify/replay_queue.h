@@ -63,6 +63,7 @@ struct replay_queue {
     struct key_change *changes;
     size_t change_count, change_cap, delete_count;
     int64_t change_rev;
+    bool is_by_mount;          /* raftd has named a mount as its author */
     bool is_truncated;         /* some exceeded SIDE_MAX and were dropped */
     struct grpc_request *call; /* checks the current replay */
 };

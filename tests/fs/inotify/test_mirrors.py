@@ -9,6 +9,7 @@ import subprocess
 import pytest
 import raftctl
 import servers
+from call_counts import counting
 from conftest import Keys, sh, wait_until, write
 from inotify.follower import DIRECTORY, Follower
 from inotify.inotify_events import WITH_ATTRIB, WRITTEN, watching
@@ -57,6 +58,25 @@ def test_a_move_has_a_write_only_if_the_content_differs(store, mount_on, there, 
         assert events_of(here, watcher) == [("from", "blog"), ("to", "shop"), *written("shop")]
         os.rename(there.linearizable("site/wiki"), there.linearizable("site/docs"))
         assert events_of(here, watcher) == [("from", "wiki"), ("to", "docs")]
+
+
+@pytest.mark.parametrize("store", ["raftd"], indirect=True)
+def test_only_the_renames_of_other_authors_are_downloaded(store, mount_on, there, prefix, tmp_path, clock):
+    def publish(commands):
+        sh(f"mkdir -p site && cd site && {commands}", cwd=tmp_path)
+        raftctl.run(store, "publish", tmp_path / "site", f"{prefix}site")
+
+    publish(f"head -c {LONG} /dev/urandom >a")
+    write(there.at("tmp"), LONG * b"x")
+    settle(here := mount_on(store.followers()[0], "inotify", clock=clock))
+    with watching(here.path, here.at("site")) as watcher:
+        with counting(here) as cost:
+            os.rename(there.at("tmp"), there.at("f"))
+            assert watcher.until(("to", "f")) == [("from", "tmp"), ("to", "f")]
+            settle(here)
+        assert cost["store_received_bytes"] < LONG and events_of(here, watcher) == []
+        publish("mv a b")
+        assert events_of(here, watcher) == [("from", "a"), ("to", "b")]
 
 
 LATER_CHANGES = {
