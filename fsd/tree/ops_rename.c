@@ -142,6 +142,7 @@ void rename_send(struct op *op, const char *path, op_then_fn then)
     if (!rename_of(op)->holds)
         watch_hold(op->fs);
     rename_of(op)->holds = true;
+    rename_of(op)->received_bytes = grpc_channel_counters(op->fs->channel)->received_bytes;
     op_call(op, path, false, then);
 }
 

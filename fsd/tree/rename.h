@@ -26,6 +26,8 @@ struct rename {
     bool has_moved_stamps;                   /* a move request does, and a transaction does not */
     struct name_lock **below;                /* the turns that it has taken on open files in a directory */
     size_t below_count, below_cap;
+    uint64_t received_bytes; /* the channel's counter when the request was sent; its events can precede its response */
+    int64_t answered_ns;     /* when the wait for the offline cache began (rename_offline.c) */
 };
 
 static inline struct rename *rename_of(const struct op *op)

@@ -5,18 +5,21 @@ import concurrent.futures
 import errno
 import os
 
+import h2c
 import programs
 import pytest
 import servers
 from access.half_watch import HalfWatch
 from access.local_users import run_as_user
 from conftest import ETCD, read, refusal, sh, wait_until, write
+from gateway import Gateway
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 
 # Of the mount's clock. After 0.5 s without a response, a mount reads its offline cache and opens a new watch, which HalfWatch lets pass.
 SLOWDOWN = 30
 UNAVAILABLE = 14  # a gRPC code
+CONTENT = b"content " * 10
 
 
 @pytest.fixture
@@ -110,6 +113,38 @@ def test_an_acknowledged_move_of_a_directory_shows_in_an_outage(link, there, mou
     assert read(mount.at("old/f")) == b"1\n"
     heal(link, mount, clock)
     assert (sorted(os.listdir(mount.path)), read(mount.at("app/f"))) == (["app", "old"], b"2\n")
+
+
+class StalledDownload(Gateway):
+    """Once `left_bytes` is set, it drops the rest of the stream that has CONTENT after that much."""
+
+    left_bytes = watch = None
+
+    def _frames(self, sock):
+        for head, payload in super()._frames(sock):
+            if self.left_bytes is not None and head[3] == h2c.DATA and (head[5:] == self.watch or CONTENT in payload):
+                self.watch = head[5:]
+                if self.left_bytes < 0:
+                    continue
+                self.left_bytes -= len(payload)
+            yield head, payload
+
+
+@pytest.mark.parametrize("store", ["raftd"], indirect=True)
+def test_the_move_of_a_large_directory_does_not_wait_for_its_content(store, there, mount_on, tmp_path, clock):
+    os.mkdir(there.at("app"))
+    write(there.at("app/large"), CONTENT * 10_000)
+    with StalledDownload(store.leader().client_port) as link, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        mount = mount_on(None, f"keep={tmp_path}", source=link.url, clock=clock)
+        mount.wait_idle()
+        link.left_bytes = 200_000
+        with clock.slowed():  # a wait of 5 s would outlast the test's patience
+            moving = pool.submit(os.rename, mount.at("app"), mount.at("old"))
+            wait_until("the download has stalled", lambda: link.left_bytes < 0)
+            until = clock.now() + 1
+            wait_until("the rename returns", lambda: moving.done() or (clock.now() < until and clock.advance(0.02)))
+        moving.result()
+        assert os.path.isdir(there.linearizable("old"))
 
 
 def test_a_write_during_a_download_of_the_cache_shows_in_an_outage(link, keys, mount_on, tmp_path, clock):
