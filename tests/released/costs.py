@@ -4,6 +4,7 @@
 import collections
 import contextlib
 import dataclasses
+import itertools
 import json
 import os
 import random
@@ -26,6 +27,8 @@ METRICS = {
 }
 VISITS = {"visits": ["index_visits", "record_reads"], "records": ["record_reads"]}  # in /debug/vars
 COUNTERS = *METRICS, *VISITS
+IDLE_COUNTERS = {"requests": "store_requests", "sent": "store_received_bytes"}  # of an idle mount, in .status/counters
+IDLE_SIZES = {"20 B": 20, "100 kB": 100_000}
 FILES_PER_DIRECTORY = 10
 SLOWDOWN = 30  # keeps the mount's timers out of the counts
 KEEP_DELAY_SECONDS = 0.1  # after which the offline cache requests the progress of its watch
@@ -81,7 +84,10 @@ class Bench:
         self._overhead.clear()
         before = self.totals()
         yield
-        self.costs.setdefault(operation, Cost(is_per_file, [])).samples.append(self.totals() - before - self._overhead)
+        self.add_sample(operation, self.totals() - before - self._overhead, is_per_file)
+
+    def add_sample(self, operation, counts, is_per_file=False):
+        self.costs.setdefault(operation, Cost(is_per_file, [])).samples.append(counts)
 
     def raftctl(self, name, *words):
         options = [f"--endpoints={self.node.client_url}", f"--command-timeout={PATIENCE_SECONDS}s"]
@@ -103,12 +109,14 @@ class Bench:
 
         wait_until(f"the host reports revision {revision}", is_reported)
 
+    def mount(self, *options):
+        return mounts.Mount(self.programs["raftfs"], self.node.client_url, [f"timeout={PATIENCE_SECONDS}", *options], clock=self.clock)
+
     @contextlib.contextmanager
     def mounted(self, *options):
         """Yields a function that runs a shell command in a new mount, and then waits until the mount is idle."""
-        options = [f"timeout={PATIENCE_SECONDS}", *options]
         has_offline_cache = any(option.startswith("keep=") for option in options)
-        with mounts.Mount(self.programs["raftfs"], self.node.client_url, options, clock=self.clock) as mount:
+        with self.mount(*options) as mount:
             mount.wait_idle()
             with self.clock.slowed(SLOWDOWN):
                 for _ in range(SAMPLES):
@@ -254,8 +262,60 @@ def measure_mount_options(bench):
                     run(f"cat app/d{directory}/f2")
 
 
+class IdleMount:
+    """A mount that no program uses. Its costs are its own requests and the bytes that it receives."""
+
+    def __init__(self, mount):
+        self.mount, self._polls = mount, 0
+        samples = []
+        for _ in range(SAMPLES):
+            before = self._counters()
+            mount.pending()
+            samples.append(self._counters() - before)
+        self._poll_cost = median(samples)
+
+    def _counters(self):
+        counters = self.mount.counters()
+        return collections.Counter({counter: counters[name] for counter, name in IDLE_COUNTERS.items()})
+
+    def _has_caught_up(self):
+        self._polls += 1
+        return self.mount.pending() <= {"delayed-invalidations", "offline-cache"}
+
+    def totals(self):
+        """Waits for the events so far, and returns the costs without those of that wait."""
+        wait_until("the idle mount has caught up", self._has_caught_up)
+        totals = self._counters()
+        totals.subtract({counter: self._polls * count for counter, count in self._poll_cost.items()})
+        return totals
+
+
+def measure_idle_mounts(bench):
+    """Another machine changes a directory that both mounts have listed. Each command is one revision, so no count depends on timing."""
+    commands = {"save": "dd if=$CONTENT bs=1M status=none >$DIR/f", "rename": "mv $DIR/f $DIR/g", "move a tree": "mv $DIR $DIR.moved"}
+    options = {"inotify": "inotify", "keep=": f"keep={bench.node.directory}/idle-kept"}
+    with contextlib.ExitStack() as stack:
+        started = {name: stack.enter_context(bench.mount(option)) for name, option in options.items()}
+        for mount in started.values():
+            mount.wait_idle()
+        run = stack.enter_context(bench.mounted())
+        idle = {name: IdleMount(mount) for name, mount in started.items()}
+        for (label, size), sample in itertools.product(IDLE_SIZES.items(), range(SAMPLES)):
+            (content := bench.node.directory / "content").write_bytes(size * b"x")
+            directory = f"idle-{size}-{sample}"
+            run(f"mkdir {directory}; echo >{directory}/f")
+            for each in idle.values():
+                each.totals()
+                os.listdir(each.mount.at(directory))
+            for operation, command in commands.items():
+                before = {name: each.totals() for name, each in idle.items()}
+                run(f"DIR={directory} CONTENT={content}; {command}")
+                for name, each in idle.items():
+                    bench.add_sample(f"idle {name}, {operation}, {label}", each.totals() - before[name])
+
+
 MAIN_PARTS = measure_publish, measure_sync, measure_mount
-ALL_PARTS = measure_publish, measure_history, measure_sync, measure_mount, measure_leases, measure_mount_options
+ALL_PARTS = measure_publish, measure_history, measure_sync, measure_mount, measure_leases, measure_mount_options, measure_idle_mounts
 
 
 def measure(programs, directory, clock, count, size, unrelated, parts):
