@@ -216,8 +216,8 @@ static void on_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t siz
 }
 
 /*
- * raftfs copies nothing itself. After EOPNOTSUPP the kernel splices the data, and Linux 7.2 then reports a refused page read as EIO, on
- * which cp and cat give up. An error of this request reaches them unchanged. After ENOSYS, the kernel would not send it again.
+ * raftfs copies nothing itself. After EOPNOTSUPP the kernel splices the data, and Linux 6.19 to 7.2 then report a refused page read as
+ * EIO, on which cp and cat give up. An error of this request reaches them unchanged. After ENOSYS, the kernel would not send it again.
  */
 static void on_copy_file_range(fuse_req_t req, fuse_ino_t from_id, off_t from_off, struct fuse_file_info *from, fuse_ino_t to_id,
                                off_t to_off, struct fuse_file_info *to, size_t size, int flags)

@@ -7,8 +7,8 @@
  *
  * - An open returns only when the kernel's size is at least that of the handle's content (fsd/tree/sized_reply.h). If it is larger, a
  *   short page read corrects it, unless an invalidation overtakes that read.
- * - A page read that could give a wrong result is refused with EINVAL, on which programs fall back to read(2). Linux 7.2
- *   reports EIO instead, so raftfs refuses copy_file_range(2) before it reads a page (page_cache_would_refuse()).
+ * - A page read that could give a wrong result is refused with EINVAL, on which programs fall back to read(2). Linux 6.19 to 7.2
+ *   report EIO instead, so raftfs refuses copy_file_range(2) before it reads a page (page_cache_would_refuse()).
  *
  * A read(2) through the page cache cannot fall back, and returns zeros if the kernel's size is too large. An inode whose first cached
  * reader may find such a size is shrinking, until a page read shows that the kernel has corrected it. Meanwhile it gets no invalidation,
