@@ -287,6 +287,24 @@ static bool add_if_detour(const struct reading *r, const char *path, const char 
     return true;
 }
 
+/* Returns whether the copied link at `path` leads into the directory, or to the same file as the entry that it seems to mean. */
+static bool copy_follows_edits(const struct reading *r, const char *path, const char *target)
+{
+    CLEANUP(buf_fini) struct buf top = {0}, local_path = {0}, meant = {0};
+    char real[PATH_MAX], real_meant[PATH_MAX];
+
+    append_local_path(r, path, &local_path);
+    if (!realpath(buf_text(&local_path), real))
+        return false;
+    append_real_directory(slice_of_text(r->dir), &top);
+    if (slice_has_prefix(slice_of_text(real), buf_slice(&top)))
+        return true;
+    buf_append_slice(&meant, parent_prefix(buf_slice(&local_path)));
+    if (!link_find_relative(&r->paths, path, target, buf_slice(&r->top_name), &meant))
+        return false;
+    return realpath(buf_text(&meant), real_meant) && strcmp(real, real_meant) == 0;
+}
+
 /* --copy-unsafe-links copies the file outside. A commit cannot have the copy of an absolute link. */
 static void add_copied_detours(const struct reading *r, struct detours *d)
 {
@@ -295,7 +313,9 @@ static void add_copied_detours(const struct reading *r, struct detours *d)
         char target[PATH_MAX] = {0};
 
         append_local_path(r, r->roots.list[i].path, &local_path);
-        if (readlink(buf_text(&local_path), target, sizeof target - 1) > 0 && *target == '/')
+        if (readlink(buf_text(&local_path), target, sizeof target - 1) <= 0 || *target != '/')
+            continue;
+        if (!copy_follows_edits(r, r->roots.list[i].path, target))
             add_if_detour(r, r->roots.list[i].path, target, d);
     }
 }

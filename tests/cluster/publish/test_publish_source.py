@@ -301,6 +301,17 @@ def test_a_link_into_the_original_of_a_copy_is_to_be_made_relative(node, app, tm
     assert "--copy-unsafe-links" in warnings and "relative" not in warnings
 
 
+@pytest.mark.parametrize("source", ["web", "alias"])
+def test_a_copied_link_that_follows_the_edits_in_the_source_gets_no_warning(node, app, tmp_path, source):
+    fill(tmp_path, {"web/available/a": "old", "shared/common/b": "old"})
+    link(tmp_path, {"alias": tmp_path / "web", "web/common": "../shared/common"})
+    link(tmp_path, {"web/enabled/a": tmp_path / "web/available/a", "web/enabled/b": tmp_path / "shared/common/b"})
+    fill(tmp_path, {"web/available/a": "edited", "web/common/b": "edited"})
+    done = attempt(node, "publish", source, app, "--copy-unsafe-links", cwd=tmp_path)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert stored(node, app) == dict.fromkeys(["available/a", "common/b", "enabled/a", "enabled/b"], "edited")
+
+
 @pytest.mark.parametrize("options", [[], ["--git=HEAD"]])
 def test_unsafe_links_are_copied(node, app, tmp_path, options):
     link(fill(tmp_path, LINKED_FILES), LINKS)
