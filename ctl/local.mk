@@ -73,6 +73,7 @@ libctl_a_SOURCES = \
 	ctl/rollout/steps/messages.c ctl/rollout/steps/messages.h \
 	ctl/rollout/steps/outcome.c ctl/rollout/steps/outcome.h \
 	ctl/rollout/steps/poll.c ctl/rollout/steps/poll.h \
+	ctl/rollout/steps/preview.c ctl/rollout/steps/preview.h \
 	ctl/rollout/steps/procedure.c ctl/rollout/steps/procedure.h ctl/rollout/steps/rollout.h \
 	ctl/rollout/steps/return_check.c ctl/rollout/steps/return_check.h \
 	ctl/sign/allowed_signers.c ctl/sign/allowed_signers.h \

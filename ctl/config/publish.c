@@ -7,6 +7,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "common/array.h"
 #include "common/cleanup.h"
@@ -84,12 +85,15 @@ struct publisher {
     struct recording recording;
     struct rollout_options options;
     struct rollout rollout; /* used if conf->waits */
+    struct preview preview; /* used otherwise */
+    bool is_first_version;
 };
 
 static void publisher_fini(struct publisher *p)
 {
     if (p->rollout.client)
         rollout_fini(&p->rollout);
+    preview_fini(&p->preview);
     publish_checks_fini(&p->checks);
     tree_fini(&p->tree);
     source_close(&p->source);
@@ -111,6 +115,26 @@ static void print_published(const struct publish_conf *conf, size_t count, int64
         escape_shell_word(slice_of_text(conf->words[1]), &advice);
     }
     printf("revision %" PRId64 ": %zu change%s%s\n", rev, count, count == 1 ? "" : "s", buf_text(&advice));
+}
+
+/* A host keeps a plain publication even if its health command fails. undo refuses the first version of a directory. */
+static void mention_hosts(struct publisher *p, int64_t rev)
+{
+    size_t count = p->preview.running_count;
+    CLEANUP(buf_fini) struct buf text = {0};
+
+    if (!count || !isatty(STDERR_FILENO))
+        return;
+    buf_printf(&text, "note: raftctl has not waited for the %zu host%s that this reaches; check with raftctl rollout ", count,
+               count == 1 ? "" : "s");
+    key_to_shell_path(buf_slice(&p->preview.directory), &text);
+    if (p->is_first_version)
+        buf_printf(&text, " ; undo with raftctl revert %" PRId64 " ", rev);
+    else
+        buf_append_text(&text, " ; undo with raftctl undo ");
+    key_to_shell_path(buf_slice(&p->prefix), &text);
+    fflush(stdout);
+    fprintf(stderr, "%s\n", buf_text(&text));
 }
 
 static struct note note_of(const struct publisher *p)
@@ -153,7 +177,7 @@ static enum status conclude(struct publisher *p, struct error *ret_error)
 /* A rollout has checked the return already. */
 static enum status protect_hosts(struct publisher *p, struct changes *ch, struct error *ret_error)
 {
-    enum status st = p->conf->waits ? ST_OK : return_check_unconfirmed(p->client, ch, ret_error);
+    enum status st = p->conf->waits ? ST_OK : return_check_unconfirmed(p->client, ch, &p->preview, ret_error);
 
     host_notes_add_pending(&p->tree, ch);
     if (st != ST_PERMISSION_DENIED)
@@ -169,6 +193,8 @@ static enum status commit(struct publisher *p, struct tree_diff *d, struct chang
     int64_t rev = 0;
     enum status st;
 
+    if (!p->conf->waits && !ch->confirm_seconds)
+        preview_changes(&p->preview, p->client, ch);
     if (ch->confirm_seconds)
         RETURN_IF_ERROR(protect_hosts(p, ch, ret_error)); /* it adds its own notes */
     else
@@ -178,10 +204,12 @@ static enum status commit(struct publisher *p, struct tree_diff *d, struct chang
     p->is_done = rev != 0;
     if (!rev)
         return st;
-    if (p->conf->is_dry_run)
+    if (p->conf->is_dry_run) {
         summary_print(&d->summary);
-    else
-        print_published(p->conf, d->summary.count, rev);
+        return ST_OK;
+    }
+    print_published(p->conf, d->summary.count, rev);
+    mention_hosts(p, rev);
     return conclude(p, ret_error);
 }
 
@@ -281,6 +309,7 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
     CLEANUP(changes_fini) struct changes ch = {0};
 
     RETURN_IF_ERROR(listing_read_comparable(&current, p->client, buf_slice(&p->prefix), 0, ret_error));
+    p->is_first_version = !listing_has_files(&current);
     if (p->conf->key)
         RETURN_IF_ERROR(signing_keep_stored(&p->tree, &current, p->client, ret_error));
     changes_init(&ch, buf_slice(&p->prefix), p->conf->is_dry_run || p->conf->is_check_only);

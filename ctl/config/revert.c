@@ -35,6 +35,7 @@ struct reverter {
     struct rollout_options options;
     struct buf directory; /* of the rollout; empty until that has begun */
     struct rollout rollout;
+    struct preview preview; /* without a rollout */
 };
 
 static void reverter_fini(struct reverter *r)
@@ -44,6 +45,7 @@ static void reverter_fini(struct reverter *r)
     records_fini(&r->earlier);
     key_set_fini(&r->pending);
     fleet_fini(&r->fleet);
+    preview_fini(&r->preview);
     buf_fini(&r->directory);
 }
 
@@ -240,8 +242,10 @@ static enum status commit(struct reverter *r, struct changes *ch, size_t count, 
         RETURN_IF_ERROR(signing_warn(ch, false, r->client, ret_error));
     }
     RETURN_IF_ERROR(add_notes(r, ch, ret_error));
-    if (!r->q->waits)
+    if (!r->q->waits) {
+        preview_changes(&r->preview, r->client, ch);
         return recording_commit(&r->recording, ch, ret_rev, ret_error);
+    }
     begin_rollout(r, ch->directory);
     rollout_prepare_revert(&r->rollout, &(struct rollout_change){ch, NULL, count, slice_of_text(r->q->message)});
     return rollout_commit(&r->rollout, ch, ret_rev, ret_error);
@@ -410,7 +414,7 @@ static enum status try_revert(struct reverter *r, struct error *ret_error)
 enum status revert_run(const struct revert_request *q, struct client *c, struct error *ret_error)
 {
     enum status (*try_fn)(struct reverter *, struct error *) = q->edits ? try_revert_edits : try_revert;
-    CLEANUP(reverter_fini) struct reverter r = {.q = q, .client = c};
+    CLEANUP(reverter_fini) struct reverter r = {.q = q, .client = c, .preview.is_revert = true};
     int64_t deadline_ns;
 
     r.options = (struct rollout_options){.waves.answer_ns = q->wait_timeout_ns, .is_dry_run = q->is_dry_run, .is_revert = true};

@@ -23,7 +23,8 @@ void rollout_init(struct rollout *r, struct client *c, struct slice prefix, cons
                           .prefix = prefix,
                           .options = options,
                           .recording = recording,
-                          .narrator = {.roster = &r->roster, .is_revert = options->is_revert}};
+                          .narrator = {.roster = &r->roster, .is_revert = options->is_revert},
+                          .preview = {.is_revert = options->is_revert}};
     c->is_pinned = true;
     r->driver = (struct driver){.client = c, .roster = &r->roster};
     roster_init(&r->roster, prefix, NULL);
@@ -36,6 +37,7 @@ void rollout_fini(struct rollout *r)
     lease_keeper_revoke(&r->lock);
     roster_fini(&r->roster);
     publication_fini(&r->publication);
+    preview_fini(&r->preview);
     buf_fini(&r->failed_host);
     buf_fini(&r->failure);
     buf_fini(&r->what);
@@ -281,11 +283,12 @@ static enum status poll_save(void *arg, struct poll_round *p, struct error *ret_
     return publication_save(&s->rollout->publication, s->rollout->client, s->changes, ret_error);
 }
 
-/* Saves what the change replaces, and warns if that could not be brought back. */
+/* Saves what the change replaces, and warns if that could not be brought back, or has local changes. */
 static enum status prepare_return(struct rollout *r, const struct changes *ch, struct error *ret_error)
 {
     RETURN_IF_ERROR(poll_until(r->client, r->client->conf->timeout_ns, poll_save, &(struct saving){r, ch}, ret_error));
     return_check_rollout(r, ch);
+    preview_roster(&r->preview, &r->roster);
     return ST_OK;
 }
 
@@ -540,7 +543,8 @@ void rollout_prepare_revert(struct rollout *r, const struct rollout_change *chan
     publication_of_changes(&r->publication, change->changes);
     roster_fini(&r->roster);
     roster_init(&r->roster, r->prefix, &r->publication);
-    (void)!roster_poll(&r->roster, r->client, &ignored);
+    if (roster_poll(&r->roster, r->client, &ignored) == ST_OK)
+        preview_roster(&r->preview, &r->roster);
 }
 
 /* ---- 5. the publication ---- */

@@ -73,7 +73,7 @@ void return_check_rollout(struct rollout *r, const struct changes *ch)
     check_rollback(r);
 }
 
-enum status return_check_unconfirmed(struct client *c, const struct changes *ch, struct error *ret_error)
+enum status return_check_unconfirmed(struct client *c, const struct changes *ch, struct preview *preview, struct error *ret_error)
 {
     CLEANUP(publication_fini) struct publication changed = {0};
     CLEANUP(roster_fini) struct roster roster = {0};
@@ -82,5 +82,6 @@ enum status return_check_unconfirmed(struct client *c, const struct changes *ch,
     roster_init(&roster, ch->directory, &changed);
     RETURN_IF_ERROR(roster_poll(&roster, c, ret_error));
     check_hosts(&(struct narrator){.roster = &roster}, true);
+    preview_roster(preview, &roster);
     return ST_OK;
 }

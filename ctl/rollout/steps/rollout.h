@@ -6,6 +6,7 @@
 #include "ctl/rollout/records/recording.h"
 #include "ctl/rollout/steps/driver.h"
 #include "ctl/rollout/steps/messages.h"
+#include "ctl/rollout/steps/preview.h"
 
 enum rollout_mode {
     ROLLOUT_WAIT,  /* publish, and judge the hosts */
@@ -35,6 +36,7 @@ struct rollout {
     struct publication publication;
     struct roster roster;
     struct narrator narrator;
+    struct preview preview;
     struct driver driver;
     struct waves waves;
     struct buf reason;               /* why it fails; empty as long as it does not */
