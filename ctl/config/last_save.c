@@ -7,8 +7,11 @@
 
 #include "common/cleanup.h"
 #include "common/clock.h"
+#include "common/escape.h"
 #include "common/mem.h"
 #include "ctl/client/history.h"
+#include "ctl/tree/file_tree.h"
+#include "ctl/tree/links.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "fskeys/author.h"
@@ -20,6 +23,7 @@
 #define BLANK_GAP_NS (10 * NS_PER_S) /* while the file is missing or empty; a failover can interrupt a save for several seconds */
 #define SAVE_NS_MAX (60 * NS_PER_S)  /* a file that changes for longer is a log, or a program rewrites it periodically */
 #define WINDOW_REVS 10000            /* how much of the history before the last change is read */
+#define TARGET_BYTES_SHOWN 200
 #define ADVICE_BYTES_MAX 900         /* with the path once more; struct error would cut the commands of a longer text */
 
 struct change {
@@ -30,7 +34,9 @@ struct change {
 
 struct search {
     struct store_view view; /* at the current revision */
-    struct slice key;
+    struct slice key;       /* that was given, and then the one that was saved last among those that its symbolic links lead to */
+    bool is_link;
+    struct slice lost_target; /* of a link on the way that leads out of the store, or to what the user may not read; empty: none */
     struct change *list; /* sorted by revision, with the file before its attributes */
     size_t count, cap;
     struct change last; /* of the content; rev is 0 if there is none */
@@ -111,24 +117,111 @@ static bool is_directory(struct search *s)
 }
 
 /* A deletion is only in the history. The newest part comes first, because all of it can take longer than the timeout. */
-static enum status find_deletion(struct search *s, struct error *ret_error)
+static enum status find_deletion(struct search *s, int64_t first_rev, struct error *ret_error)
 {
     int64_t recent_rev = window_start(s->view.rev);
 
-    s->is_deleted = true;
+    if (first_rev > s->view.rev)
+        return ST_OK;
+    if (first_rev >= recent_rev)
+        return read_events(s, s->key, first_rev, s->view.rev, ret_error);
     RETURN_IF_ERROR(read_events(s, s->key, recent_rev, s->view.rev, ret_error));
-    return s->last.rev || recent_rev == 1 ? ST_OK : read_events(s, s->key, 1, recent_rev, ret_error);
+    return s->last.rev >= first_rev ? ST_OK : read_events(s, s->key, first_rev, recent_rev, ret_error);
 }
 
+static enum status read_is_link(struct search *s, const Mvccpb__KeyValue *kv, struct error *ret_error)
+{
+    struct entry e = {.key = s->key, .kv = kv};
+    const Mvccpb__KeyValue *stored = NULL;
+    CLEANUP(buf_fini) struct buf key = {0};
+    enum status st;
+
+    attributes_key(false, s->key, &key);
+    st = store_view_get(&s->view, buf_slice(&key), &stored, ret_error);
+    entry_set_attributes(&e, false, stored, &s->view.arena);
+    s->is_link = e.kind == ENTRY_LINK;
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+/* Makes the entry the subject of the search if it was saved or deleted later than the present one. */
+static enum status take_if_newer(struct search *s, const struct entry *e, struct error *ret_error)
+{
+    struct slice key = s->key;
+    int64_t rev = s->last.rev;
+    const Mvccpb__KeyValue *kv = NULL;
+
+    if (e->kind == ENTRY_DIR || (e->kind != ENTRY_MISSING && e->kv->mod_revision <= rev))
+        return ST_OK;
+    s->key = e->key;
+    if (e->kind == ENTRY_MISSING)
+        RETURN_IF_ERROR(find_deletion(s, rev + 1, ret_error));
+    else
+        RETURN_IF_ERROR(read_file(s, 0, &kv, ret_error));
+    if (kv)
+        add_change(s, kv);
+    if (s->last.rev == rev) {
+        s->key = key;
+        return ST_OK;
+    }
+    s->is_link = e->kind == ENTRY_LINK;
+    s->is_deleted = e->kind == ENTRY_MISSING;
+    return ST_OK;
+}
+
+/* Looks up the last name of a key, or the target of the link that has this key, and follows only the links to directories before it. */
+static enum status look_up(struct search *s, struct slice key, struct slice target, struct entry *ret_entry, struct error *ret_error)
+{
+    CLEANUP(buf_fini) struct buf path = {0};
+
+    buf_append_byte(&path, '/');
+    ns_path_of(key, slice_of_text("/"), &path);
+    if (target.len)
+        path.end = path.start + parent_prefix(buf_slice(&path)).len;
+    buf_append_slice(&path, target);
+    return file_tree_find(&s->view, buf_text(&path), false, ret_entry, ret_error);
+}
+
+/* A save through a symbolic link changes its target, and leaves the link as it is. */
+static enum status follow_links(struct search *s, struct entry e, struct error *ret_error)
+{
+    struct error ignored;
+
+    for (unsigned hops = 0; hops < LINK_HOPS_MAX; hops++) {
+        struct slice target;
+
+        RETURN_IF_ERROR(take_if_newer(s, &e, ret_error));
+        if (e.kind != ENTRY_LINK)
+            break;
+        target = value_of(e.kv);
+        if (!target.len || target.data[0] == '/' || look_up(s, e.key, target, &e, &ignored) != ST_OK) {
+            s->lost_target = target;
+            break;
+        }
+    }
+    return ST_OK;
+}
+
+/* A missing key can lie below a link to a directory. */
 static enum status find_last_change(struct search *s, struct error *ret_error)
 {
     const Mvccpb__KeyValue *kv = NULL;
+    struct entry e = {.key = s->key};
+    struct error ignored; /* the key then counts as missing */
 
     RETURN_IF_ERROR(read_file(s, 0, &kv, ret_error));
-    if (!kv)
-        return is_directory(s) ? ST_OK : find_deletion(s, ret_error);
+    if (!kv && is_directory(s))
+        return ST_OK;
+    if (!kv) {
+        (void)!look_up(s, s->key, slice_of(NULL, 0), &e, &ignored);
+        return follow_links(s, e, ret_error);
+    }
     add_change(s, kv);
-    return ST_OK;
+    RETURN_IF_ERROR(read_is_link(s, kv, ret_error));
+    if (!s->is_link)
+        return ST_OK;
+    e.kind = ENTRY_LINK;
+    RETURN_IF_ERROR(store_view_get(&s->view, s->key, &e.kv, ret_error));
+    return follow_links(s, e, ret_error);
 }
 
 static int compare_changes(const void *a, const void *b)
@@ -210,41 +303,65 @@ static void append_time(const char *lead, int64_t time_ns, struct buf *out)
         buf_printf(out, "%s%s", lead, text);
 }
 
+static const char *noun_of(const struct search *s)
+{
+    return s->is_link ? "link" : "file";
+}
+
+static void append_links(const struct search *s, struct slice given_key, struct buf *out)
+{
+    if (s->lost_target.len) {
+        buf_append_text(out, "a save through this symbolic link changes ");
+        escape_name(slice_of(s->lost_target.data, s->lost_target.len < TARGET_BYTES_SHOWN ? s->lost_target.len : TARGET_BYTES_SHOWN), out);
+        buf_append_text(out, ", which is outside the store, or unreadable; ");
+    }
+    if (slice_equal(s->key, given_key))
+        return;
+    buf_append_text(out, "a symbolic link leads to ");
+    key_to_path(s->key, out);
+    buf_append_text(out, "; ");
+}
+
 static void append_last_change(struct search *s, struct buf *out)
 {
-    buf_printf(out, "the file was %s in revision %" PRId64, s->is_deleted ? "deleted" : "last saved", s->last.rev);
+    buf_printf(out, "the %s was %s in revision %" PRId64, noun_of(s), s->is_deleted ? "deleted" : "last saved", s->last.rev);
     if (buf_len(&s->author))
         buf_printf(out, " by %s", buf_text(&s->author));
     append_time(" at ", s->last.time_ns, out);
 }
 
-/* Appends nothing if the state before the save is unknown. */
+/* Appends nothing if the state before the save is unknown. Nor does it advise removing a link whose target may have been saved later. */
 static void append_commands(struct search *s, const char *path, struct buf *out)
 {
     const Mvccpb__KeyValue *kv = NULL;
     int64_t rev = 0;
 
-    if (!find_before(s, &rev, &kv))
+    if (!find_before(s, &rev, &kv) || (!kv && s->lost_target.len))
         return;
     buf_printf(out, ". The likely state before that is revision %" PRId64, rev);
     if (kv) {
         buf_printf(out, ": %" PRIu64 " byte%s", value_size_of(kv), value_size_of(kv) == 1 ? "" : "s");
         append_time(", saved at ", kv->mod_time, out);
     } else {
-        buf_append_text(out, ", in which the file did not exist");
+        buf_printf(out, ", in which the %s did not exist", noun_of(s));
     }
-    buf_printf(out, ". Preview it with raftctl diff %" PRId64 " %" PRId64 " %s ; to %s, run raftctl revert --to %" PRId64 " %s",
-               s->view.rev, rev, path, kv ? "restore it" : "remove the file", rev, path);
+    buf_printf(out, ". Preview it with raftctl diff %" PRId64 " %" PRId64 " %s ; ", s->view.rev, rev, path);
+    if (kv)
+        buf_printf(out, "to restore it, run raftctl revert --to %" PRId64 " %s", rev, path);
+    else
+        buf_printf(out, "to remove the %s, run raftctl revert --to %" PRId64 " %s --force", noun_of(s), rev, path);
 }
 
 static bool advise(struct search *s, struct buf *out)
 {
     CLEANUP(buf_fini) struct buf path = {0}, text = {0}, commands = {0};
+    struct slice given_key = s->key;
     struct error ignored;
 
     if (find_last_change(s, &ignored) != ST_OK || !s->last.rev)
         return false;
     key_to_shell_path(s->key, &path);
+    append_links(s, given_key, &text);
     append_last_change(s, &text);
     append_commands(s, buf_text(&path), &commands);
     if (buf_len(&commands) && buf_len(&text) + buf_len(&commands) + buf_len(&path) <= ADVICE_BYTES_MAX) {
@@ -265,6 +382,7 @@ int64_t last_save_timeout_ns(const struct client_conf *conf)
 bool last_save_advise(struct client *c, struct slice key, struct buf *out)
 {
     CLEANUP(search_fini) struct search s = {.key = key};
+    struct slice scope = c->scope;
     bool is_found;
 
     store_view_init(&s.view, c);
@@ -272,6 +390,7 @@ bool last_save_advise(struct client *c, struct slice key, struct buf *out)
     c->deadline_ns = clock_monotonic_ns() + last_save_timeout_ns(c->conf);
     is_found = !slice_ends_with_slash(key) && advise(&s, out);
     c->deadline_ns = 0;
+    c->scope = scope;
     return is_found;
 }
 

@@ -4,6 +4,7 @@
  *
  * A "save" is one or more revisions: vim renames the file, creates an empty one, and then writes it. The store does not mark them, so the
  * changes of a file count as one save while they follow each other closely. A publication or a revert is always a save of its own.
+ * Of a symbolic link and its target, the one that was saved last counts.
  * web/static/save.js applies that rule to a directory.
  */
 #ifndef CTL_CONFIG_LAST_SAVE_H

@@ -36,15 +36,15 @@ def write(node, clock):
     return change
 
 
-def advice(node):
+def advice(node, path=KEY):
     """Returns what follows the start of the message, which must be the same for both commands."""
-    revert = raftctl.refusal(node, "revert", KEY, status=2).removeprefix(f'"{KEY}" is not a revision that can be reverted; ')
-    assert raftctl.refusal(node, "undo", KEY).endswith(f" has no record of a live publication, so nothing was undone; {revert}")
+    revert = raftctl.refusal(node, "revert", path, status=2).removeprefix(f'"{path}" is not a revision that can be reverted; ')
+    assert raftctl.refusal(node, "undo", path).endswith(f" has no record of a live publication, so nothing was undone; {revert}")
     return revert
 
 
-def follow(node):
-    raftctl.run(node, *shlex.split(advice(node).rpartition("run raftctl ")[2]))
+def follow(node, path=KEY):
+    raftctl.run(node, *shlex.split(advice(node, path).rpartition("run raftctl ")[2]))
     return kv.get(node, KEY.encode())
 
 
@@ -77,6 +77,42 @@ def test_a_publication_is_a_save_of_its_own(node, write, tmp_path):
 def test_the_advice_for_a_new_file_says_that_it_removes_the_file(node, write):
     write(0, b"new")
     assert "the file did not exist" in advice(node) and "to remove the file" in advice(node)
+    raftctl.run(node, *shlex.split(re.search("raftctl (diff .*) ;", advice(node))[1]))
+    assert follow(node) is None
+
+
+def link(node, path, target):
+    raftctl.run(node, "put", "--link", path, target)
+
+
+@pytest.mark.parametrize("links", [{"/web/on/shop": "../../app/my $file"}, {"/web/on/shop": "next", "/web/on/next": "../../app/my $file"}, {"/web/on": "../app", "/app/shop": "my $file"}], ids=["link", "chain", "directory"])
+@pytest.mark.parametrize("value", [b"bad", None])
+def test_the_command_takes_back_a_save_through_a_link(node, write, links, value):
+    write(0, b"good")
+    for path, target in links.items():
+        link(node, path, target)
+    write(3, value)
+    assert advice(node, "/web/on/shop").startswith(f"a symbolic link leads to {KEY}; the file was ")
+    assert follow(node, "/web/on/shop") == b"good" and raftctl.run(node, "get", "/web/on/shop") == "good"
+
+
+def test_the_command_takes_back_a_link_that_was_saved_after_its_target(node, write, clock):
+    write(0, b"older")
+    write(3, b"good")
+    kv.put(node, b"/app/other", b"other")
+    link(node, "/app/shop", "my $file")
+    assert "to remove the link, run raftctl revert " in advice(node, "/app/shop")
+    for target in "other", "missing", "shop", "/etc/shop":
+        clock.advance_wall(3)
+        link(node, "/app/shop", target)
+        assert "the link was last saved" in advice(node, "/app/shop")
+        assert follow(node, "/app/shop") == b"good" and raftctl.run(node, "get", "/app/shop") == "good"
+
+
+def test_there_is_no_advice_to_remove_a_link_that_leads_out_of_the_store(node):
+    link(node, "/app/shop", "/etc/nginx/sites-available/shop")
+    assert "changes /etc/nginx/sites-available/shop, which is outside" in advice(node, "/app/shop")
+    assert advice(node, "/app/shop").endswith("revert --to REVISION /app/shop")
 
 
 @pytest.mark.parametrize("step", [0, 1, 2])
