@@ -296,9 +296,8 @@ static void match_machine(void *arg, const char *name, const void *record)
         buf_append_text(s->name, name);
 }
 
-/* Appends the name of the member's machine, if that has a record. */
-static enum status find_machine(struct client *c, const struct member_set *m, const Etcdserverpb__Member *member, struct buf *out,
-                                struct error *ret_error)
+enum status removal_find_machine(struct client *c, const struct member_set *m, const Etcdserverpb__Member *member, struct buf *out,
+                                 struct error *ret_error)
 {
     struct machine_search search = {m, member, out};
     const Raftfs__MachineRecord *record = NULL;
@@ -333,7 +332,7 @@ static enum status remove_member(struct client *c, const struct member_set *m, c
 {
     CLEANUP(buf_fini) struct buf machine = {0};
     struct error why;
-    enum status lookup = find_machine(c, m, member, &machine, &why);
+    enum status lookup = removal_find_machine(c, m, member, &machine, &why);
     const char *name = buf_len(&machine) ? buf_text(&machine) : member->name;
     bool is_revoked = false;
 

@@ -21,6 +21,9 @@ enum status removal_remove_named(struct client *c, const char *name, struct buf 
 /* Removes the invitation, the roles, the machines and the record of a machine group, in that order. */
 enum status removal_remove_group(struct client *c, const char *name, struct error *ret_error) MUST_CHECK;
 
+/* Appends the name of the member's machine, if that has a record. */
+enum status removal_find_machine(struct client *c, const struct member_set *m, const Etcdserverpb__Member *member, struct buf *out,
+                                 struct error *ret_error) MUST_CHECK;
 /* Gets the role of a machine, which is UNKNOWN without a record. */
 enum status removal_get_role(struct client *c, const char *machine, Raftfs__MachineRecord__Role *ret_role,
                              struct error *ret_error) MUST_CHECK;

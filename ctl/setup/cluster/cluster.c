@@ -88,8 +88,9 @@ enum status cluster_find_host(const struct member_set *members, const struct hos
         bool has_name = strcmp(m->name, host->name) == 0, has_url = field_has_text(m->peerurls, m->n_peerurls, host->peer_url);
         if (has_name && !has_url)
             return error_set(ret_error, ST_MEMBER_EXISTS,
-                             "the cluster already has a member %s, at %s; choose another name, or use raftctl member replace", m->name,
-                             m->n_peerurls ? m->peerurls[0] : "another address");
+                             "the cluster already has a member %s, at %s; choose another name, or use raftctl member replace %s%s%s",
+                             m->name, m->n_peerurls ? m->peerurls[0] : "another address", m->name, *host->address ? " " : "",
+                             host->address);
         if (has_url && *m->name && !has_name)
             return error_set(ret_error, ST_PEER_URL_EXISTS, "%s is the address of member %s; choose another address, or remove that member",
                              host->address, m->name);

@@ -93,7 +93,7 @@ static enum status check_data(struct init *i, struct error *ret_error)
     if (!i->local.has_data && !i->source && i->local.is_configured && !i->local.is_founding)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "this machine belongs to a cluster, but has no data; use raftctl join, or raftctl init --from BACKUP if no member "
-                         "is left; for an empty new cluster, move " MACHINE_SERVER_DIR " and " CLIENT_DIR " away");
+                         "is left; for an empty new cluster, unmount /mnt/raftfs, and move " MACHINE_SERVER_DIR " and " CLIENT_DIR " away");
     return i->source ? import_check(i->source, ret_error) : ST_OK;
 }
 

@@ -16,7 +16,6 @@
 #include "ctl/setup/issuing/enroll.h"
 #include "ctl/setup/issuing/renewal.h"
 #include "ctl/setup/machine/arguments.h"
-#include "ctl/setup/machine/authority.h"
 #include "ctl/setup/machine/client_config.h"
 #include "ctl/setup/machine/credentials.h"
 #include "ctl/setup/machine/machine.h"
@@ -67,11 +66,45 @@ static enum status read_text(const char *path, struct buf *text, struct error *r
 
 /* ---- this machine's files ---- */
 
+/* Sets *ret_id if the member of this machine has never started, or still waits for its promotion. */
+static enum status find_unfinished(const struct join *j, uint64_t *ret_id, struct error *ret_error)
+{
+    struct client_conf conf = cluster_client_conf(j->invitation->endpoints, false);
+    CLEANUP(client_close) struct client client = {0};
+    CLEANUP(member_set_fini) struct member_set members = {0};
+
+    RETURN_IF_ERROR(client_open(&client, &conf, ret_error));
+    RETURN_IF_ERROR(member_set_read(&members, &client, false, ret_error));
+    for (size_t i = 0; i < members.count; i++) {
+        const Etcdserverpb__Member *m = members.list[i];
+        bool is_own =
+            *m->name ? strcmp(m->name, j->local.host.name) == 0 : field_has_text(m->peerurls, m->n_peerurls, j->local.host.peer_url);
+
+        if (is_own && m->islearner && (!*m->name || !m->isreplica))
+            *ret_id = m->id;
+    }
+    return ST_OK;
+}
+
+/* member_config_prepare would advise raftctl member move, which works only after a complete join. */
+static enum status check_earlier_join(const struct join *j, struct error *ret_error)
+{
+    struct error ignored; /* the command is refused in any case */
+    uint64_t id = 0;
+
+    if (!j->is_member || !j->local.is_configured || !j->local.has_data || local_member_is(&j->local, &j->host))
+        return ST_OK;
+    if (find_unfinished(j, &id, &ignored) != ST_OK || !id)
+        return ST_OK;
+    return member_config_refuse_unfinished(id, j->local.host.name, ret_error);
+}
+
 static enum status check_machine(struct join *j, struct error *ret_error)
 {
     RETURN_IF_ERROR(member_config_read(&j->local, ret_error));
-    RETURN_IF_ERROR(authority_check_machine(slice_of_text(j->invitation->ca_certificate), ret_error));
+    RETURN_IF_ERROR(member_config_check_ca(&j->local, slice_of_text(j->invitation->ca_certificate), ret_error));
     RETURN_IF_ERROR(client_config_check_mount(ret_error));
+    RETURN_IF_ERROR(check_earlier_join(j, ret_error));
     if (j->is_member)
         RETURN_IF_ERROR(member_config_prepare(&j->host, &j->local, ret_error));
     if (!j->is_member && j->local.is_configured && j->local.has_data)

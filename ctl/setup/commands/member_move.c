@@ -69,6 +69,8 @@ static enum status register_address(struct client *c, void *arg, struct error *r
 {
     struct move *m = arg;
     CLEANUP(member_set_fini) struct member_set members = {0};
+    struct member_progress own = {0};
+    enum status st;
 
     RETURN_IF_ERROR(manager_job_poll(&m->restart, false, ret_error));
     if (m->restart.is_pending) /* raftd becomes ready when it has a leader */
@@ -76,7 +78,12 @@ static enum status register_address(struct client *c, void *arg, struct error *r
                          "raftd has not found a quorum at %s; start the other members, check that they reach port " HOST_PEER_PORT
                          " there, and run the same command again; if the cluster was restored, join it again instead",
                          m->host.address);
-    RETURN_IF_ERROR(member_set_read(&members, c, true, ret_error));
+    st = member_set_read(&members, c, true, ret_error);
+    if (st == ST_NOT_FOR_LEARNER) {
+        RETURN_IF_ERROR(cluster_get_progress(c, &own, ret_error));
+        return member_config_refuse_unfinished(own.member_id, m->host.name, ret_error);
+    }
+    RETURN_IF_ERROR(st);
     for (size_t i = 0; i < members.count; i++)
         if (members.list[i]->id == members.connected_id)
             RETURN_IF_ERROR(cluster_move_member(c, members.list[i], &m->host, ret_error));

@@ -4,6 +4,7 @@
 
 #include "common/cleanup.h"
 #include "ctl/admin/removal.h"
+#include "ctl/certs/envelope.h"
 #include "ctl/client/rpc.h"
 #include "ctl/setup/commands/commands.h"
 #include "ctl/setup/commands/invite.h"
@@ -82,28 +83,57 @@ static enum status choose_successor(struct invite *v, struct member_set *members
     return ST_OK;
 }
 
+static enum status refuse_running(const struct invite *v, bool keeps_address, struct error *ret_error)
+{
+    const char *name = v->host.name;
+
+    if (keeps_address)
+        return error_set(
+            ret_error, ST_BAD_ARGUMENT,
+            "member %s is running; to replace it, stop raftd there first; to finish its raftctl join, use raftctl invite %s %s", name, name,
+            v->host.address);
+    return error_set(ret_error, ST_BAD_ARGUMENT,
+                     "member %s is running; to replace it, stop raftd there first; to change only its address, run raftctl member move %s "
+                     "there",
+                     name, v->host.address);
+}
+
 static enum status remove_member(struct client *c, struct invite *v, struct member_set *members, const Etcdserverpb__Member *old,
                                  struct error *ret_error)
 {
-    bool is_running = false;
+    bool is_running = false, keeps_address;
 
     RETURN_IF_ERROR(choose_successor(v, members, old, ret_error));
+    keeps_address = field_has_text(old->peerurls, old->n_peerurls, v->host.peer_url);
     RETURN_IF_ERROR(check_running(c, &members->arena, old, &is_running, ret_error));
     if (old->isreplica)
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s is a replica; run raftctl member remove %s, and invite it again with --replica",
-                         old->name, old->name);
-    if (is_running) {
-        if (old->islearner) /* the successor itself, whose raftctl join was interrupted */
-            return ST_OK;
-        return error_set(
-            ret_error, ST_BAD_ARGUMENT,
-            "member %s is running; to replace it, stop raftd there first; to finish its raftctl join, use raftctl invite %s %s",
-            v->host.name, v->host.name, v->host.address);
-    }
+                         v->host.name, v->host.name);
+    if (is_running && !old->islearner)
+        return refuse_running(v, keeps_address, ret_error);
+    if (is_running && keeps_address) /* the successor itself, whose raftctl join was interrupted */
+        return ST_OK;
     RETURN_IF_ERROR(member_remove(members, c, old, ret_error));
     fprintf(stderr, "raftctl: removed member %s; if raftctl join fails, continue with raftctl member replace %s %s\n", v->host.name,
             v->host.name, v->host.address);
     return withdraw_predecessor(c, v, true, ret_error);
+}
+
+/* Finds the learner that a join with a wrong address has left. It has no name, because it has never been reached. */
+static enum status find_misaddressed(struct client *c, const struct invite *v, const struct member_set *members,
+                                     const Etcdserverpb__Member **ret_member, struct error *ret_error)
+{
+    for (size_t i = 0; i < members->count; i++) {
+        const Etcdserverpb__Member *m = members->list[i];
+        CLEANUP(buf_fini) struct buf machine = {0};
+
+        if (*m->name || !m->islearner || m->isreplica || field_has_text(m->peerurls, m->n_peerurls, v->host.peer_url))
+            continue;
+        RETURN_IF_ERROR(removal_find_machine(c, members, m, &machine, ret_error));
+        if (slice_is(buf_slice(&machine), v->host.name))
+            *ret_member = m;
+    }
+    return ST_OK;
 }
 
 static enum status remove_predecessor(struct client *c, void *arg, struct error *ret_error)
@@ -116,6 +146,8 @@ static enum status remove_predecessor(struct client *c, void *arg, struct error 
     for (size_t i = 0; i < members.count; i++)
         if (strcmp(members.list[i]->name, v->host.name) == 0)
             old = members.list[i];
+    if (!old && *v->host.address)
+        RETURN_IF_ERROR(find_misaddressed(c, v, &members, &old, ret_error));
     if (old)
         return remove_member(c, v, &members, old, ret_error);
     if (!*v->host.address)

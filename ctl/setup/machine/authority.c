@@ -101,7 +101,7 @@ enum status authority_check_machine(struct slice certificate, struct error *ret_
             !bundle_overlaps(certificate, buf_slice(&content)))
             return error_set(ret_error, ST_BAD_ARGUMENT,
                              "%s belongs to another cluster or to a replaced CA, or is damaged; if this machine has left that cluster, "
-                             "move " MACHINE_SERVER_DIR " and " CLIENT_DIR " away",
+                             "unmount /mnt/raftfs, and move " MACHINE_SERVER_DIR " and " CLIENT_DIR " away",
                              paths[i]);
     }
     return ST_OK;

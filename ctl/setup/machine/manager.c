@@ -222,6 +222,11 @@ const char *manager_get_command(void)
     return has_run() ? "raftctl service" : "systemctl";
 }
 
+const char *manager_get_disable_command(void)
+{
+    return has_run() ? "raftctl service disable" : "systemctl disable --now";
+}
+
 const char *manager_get_raftd_log(void)
 {
     return has_run() ? "the output of raftctl run" : "journalctl -u raftd";

@@ -26,6 +26,8 @@ bool manager_has_systemd(void); /* whether systemd has booted this machine */
 enum status manager_check(const char *unit, struct error *ret_error) MUST_CHECK;
 /* Returns "systemctl" or "raftctl service", for advice that continues with a verb and a name. */
 const char *manager_get_command(void);
+/* Returns the command that disables and stops a unit, for advice that continues with its name. */
+const char *manager_get_disable_command(void);
 /* Returns where raftd's log is, for advice that starts with "see". */
 const char *manager_get_raftd_log(void);
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/setup/machine/member_config.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "common/array.h"
 #include "common/cleanup.h"
@@ -107,7 +109,9 @@ static enum status check_data(const struct host *host, const struct local_member
 {
     if (!local->is_configured)
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         MACHINE_DATA_DIR " holds the data of a member that raftctl did not set up; save a backup if you need the data "
+                         MACHINE_DATA_DIR " holds the data of a member, but " MACHINE_CLUSTER_ENV
+                                          " is missing: either it was moved away, or "
+                                          "raftctl did not set up that member; save a backup if you need the data "
                                           "(raftctl init --from takes one), stop raftd, and move " MACHINE_DATA_DIR "/member away");
     if (!local->is_founding && strcmp(local->host.name, host->name) == 0 && !local_member_is(local, host))
         return error_set(ret_error, ST_BAD_ARGUMENT,
@@ -120,6 +124,32 @@ static enum status check_data(const struct host *host, const struct local_member
                          "move " MACHINE_DATA_DIR "/member away",
                          local->host.name, local->host.address);
     return ST_OK;
+}
+
+/* The settings and the data must go together, or the next command refuses what is left. */
+enum status member_config_check_ca(const struct local_member *local, struct slice certificate, struct error *ret_error)
+{
+    enum status st = authority_check_machine(certificate, ret_error);
+    struct error cause = *ret_error;
+
+    if (st != ST_BAD_ARGUMENT || !local->is_configured)
+        return st;
+    return error_set(ret_error, st,
+                     "%.*s. This machine was set up as member %s. If that was a mistake, or it has left that cluster, stop its services "
+                     "and set its settings and data aside, and then run the same command again. To do so: for unit in " MACHINE_MOUNT_UNIT
+                     " raftfs-members raftfs-renew raftfs-signer raftd; do %s $unit; done && mv " MACHINE_SERVER_DIR
+                     "%s%s \"$(mktemp -d /var/lib/raftfs-old.XXXXXX)\"",
+                     (int)strcspn(cause.text, ";"), cause.text, local->host.name, manager_get_disable_command(),
+                     access(CLIENT_DIR, F_OK) == 0 ? " " CLIENT_DIR : "", local->has_data ? " " MACHINE_DATA_DIR "/member" : "");
+}
+
+enum status member_config_refuse_unfinished(uint64_t id, const char *name, struct error *ret_error)
+{
+    return error_set(ret_error, ST_BAD_ARGUMENT,
+                     "an earlier raftctl join of this machine as %s has not finished; to join with another address or name, run raftctl "
+                     "member remove %" PRIx64 " on a voter, stop raftd here, move " MACHINE_DATA_DIR
+                     "/member away, and join with a new invitation",
+                     name, id);
 }
 
 enum status member_config_prepare(const struct host *host, struct local_member *local, struct error *ret_error)

@@ -24,6 +24,10 @@ enum status member_config_read(struct local_member *ret_member, struct error *re
 bool local_member_is(const struct local_member *local, const struct host *host);
 /* Returns whether raftd cannot start, because no interface has the configured address any more. */
 bool local_member_has_lost_address(const struct local_member *local);
+/* Works as authority_check_machine. On a member of another cluster, the error has one command that frees the machine. */
+enum status member_config_check_ca(const struct local_member *local, struct slice certificate, struct error *ret_error) MUST_CHECK;
+/* Sets the error for a member whose join has not finished, and that is to get another address or name. */
+enum status member_config_refuse_unfinished(uint64_t id, const char *name, struct error *ret_error);
 /*
  * Checks that this machine can become the member `host`, or already is. It fails if the machine holds the data of another member. Without
  * data, it stops raftd.service, which an interrupted command may have left starting, and updates *local.
