@@ -28,8 +28,8 @@ def fail_to_join(b, role=""):
     """Returns the digest of the member's identity."""
     wait_until("only the address is in the way", lambda: "receives no data" in refusal(b, f"{join('10.0.0.22', role)} --timeout 1s"))
     wait_for(b, IDENTITY)
-    if tiers.size(True, False):  # the next join would wait 10 seconds for the agent's attempt to report
-        b.run("systemctl stop raftfs-renew")
+    if tiers.size(True, False):  # the next join would wait 10 seconds for these services' attempt to report
+        b.run("systemctl stop raftfs-renew\nsystemctl stop raftfs-signer")
     return b.run(IDENTITY)
 
 
