@@ -258,3 +258,15 @@ enum status changes_commit(struct changes *ch, struct client *c, int64_t *ret_re
         return commit_staged(ch, c, ret_rev, ret_error);
     return ch->extra && may_be_about_extra(st) ? commit_txn(ch, NULL, c, ret_rev, ret_error) : st;
 }
+
+/* A transaction that is too large becomes a staged commit, so the changes fit if that would. */
+enum status changes_check_limits(const struct changes *ch, struct client *c, struct error *ret_error)
+{
+    struct changes probe = *ch; /* borrows the lists, which a dry run only reads */
+    int64_t rev = 0;
+
+    probe.is_dry_run = true;
+    if (staged_commit_is_supported(c) && commit_staged(&probe, c, &rev, ret_error) == ST_OK)
+        return ST_OK;
+    return changes_commit(&probe, c, &rev, ret_error);
+}

@@ -44,5 +44,7 @@ void changes_rebase(struct changes *ch, const struct key_set *base);
  * required condition failed and nothing changed. The error message says if the outcome is unknown.
  */
 enum status changes_commit(struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
+/* Fails as a dry run would, but sends only the largest value if that proves enough. The changes can still be committed. Blocks. */
+enum status changes_check_limits(const struct changes *ch, struct client *c, struct error *ret_error) MUST_CHECK;
 
 #endif

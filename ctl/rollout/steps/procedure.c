@@ -434,6 +434,17 @@ static enum status start_waves(struct rollout *r, const struct rollout_change *c
     return st;
 }
 
+/* A candidate is uploaded in chunks, which the limits of a commit do not apply to. A check needs no permission to write the files. */
+static enum status check_limits(const struct rollout *r, const struct changes *ch, struct error *ret_error)
+{
+    struct error why;
+    enum status st = r->options->is_dry_run ? ST_OK : changes_check_limits(ch, r->client, &why);
+
+    if (st == ST_OK || (st == ST_PERMISSION_DENIED && r->options->mode == ROLLOUT_CHECK))
+        return ST_OK;
+    return error_set(ret_error, st, "%s. No host has seen the change", why.text);
+}
+
 static enum status prove(struct rollout *r, const struct rollout_change *change, const struct plan *running, struct error *ret_error)
 {
     bool is_resumed = running->id != 0;
@@ -443,6 +454,7 @@ static enum status prove(struct rollout *r, const struct rollout_change *change,
         fputs("resuming the rollout of these files\n", stderr);
         RETURN_IF_ERROR(roster_poll(&r->roster, r->client, ret_error));
     } else {
+        RETURN_IF_ERROR(check_limits(r, change->changes, ret_error));
         RETURN_IF_ERROR(list_hosts(r, ret_error));
     }
     RETURN_IF_ERROR(prepare_return(r, change->changes, ret_error));
