@@ -283,6 +283,7 @@ static enum status publish_diff(struct publisher *p, struct listing *current, st
     if (change.count && conf->source.ref)
         RETURN_IF_ERROR(publish_check_commit(&p->checks, current, ch, ret_error));
     is_edited = publish_check_edits(&p->checks, current, ch);
+    publish_check_top_mode(&p->checks, current, &p->tree, &p->source.chmod);
     if (change.count && !p->has_checked_signatures) {
         RETURN_IF_ERROR(signing_warn(ch, conf->key != NULL, p->client, ret_error));
         RETURN_IF_ERROR(hidden_warn(p->client, p->pending.top, ret_error));

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "common/cleanup.h"
+#include "common/escape.h"
 #include "ctl/rollout/hosts/publication.h"
 #include "ctl/rollout/records/edit_text.h"
 #include "ctl/rollout/records/record_store.h"
@@ -12,6 +13,8 @@
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "proto/signature_key.h"
+
+#define READER_BITS (S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH)
 
 void publish_checks_fini(struct publish_checks *k)
 {
@@ -167,4 +170,29 @@ bool publish_check_edits(struct publish_checks *k, const struct listing *current
     if (is_edited && e.count)
         warn_of_edits(k, &e);
     return is_edited;
+}
+
+/* ---- the top directory ---- */
+
+/* mktemp -d creates a directory with mode 0700, and few users know that the mode of DIR is published too. */
+void publish_check_top_mode(struct publish_checks *k, const struct listing *current, const struct tree *t, const struct chmod_rules *rules)
+{
+    mode_t new_mode = t->list[0].directory_mode ? t->list[0].directory_mode : t->list[0].mode, old_mode, lost;
+    CLEANUP(buf_fini) struct buf path = {0}, source = {0};
+    CLEANUP(arena_fini) struct arena arena = {0};
+
+    if (k->has_named_mode || !listing_has_files(current))
+        return;
+    arena_init(&arena);
+    old_mode = entry_of_key(&current->keys, t->prefix, true, &arena).mode;
+    lost = old_mode & ~new_mode & READER_BITS & chmod_result(rules, old_mode);
+    if (!lost)
+        return;
+    k->has_named_mode = true;
+    key_to_path(prefix_without_slash(t->prefix), &path);
+    escape_shell_word(slice_of_text(k->source), &source);
+    fprintf(stderr,
+            "raftctl: warning: publishing changes the mode of %s from %04o to %04o, which can lock a service out; to keep its access, run "
+            "chmod %o -- %s , and publish again\n",
+            buf_text(&path), old_mode & ALLPERMS, new_mode & ALLPERMS, (new_mode | lost) & ALLPERMS, buf_text(&source));
 }

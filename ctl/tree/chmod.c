@@ -115,6 +115,12 @@ static void change_mode(const struct chmod_rules *r, mode_t *mode)
         *mode |= S_IRWXU;
 }
 
+mode_t chmod_result(const struct chmod_rules *r, mode_t mode)
+{
+    change_mode(r, &mode);
+    return mode;
+}
+
 static bool is_list_only(mode_t mode)
 {
     return S_ISDIR(mode) && ((mode & (S_IRGRP | S_IXGRP)) == S_IRGRP || (mode & (S_IROTH | S_IXOTH)) == S_IROTH);

@@ -15,6 +15,8 @@ struct chmod_rules {
 enum status chmod_validate(const struct chmod_rules *r, struct error *ret_error) MUST_CHECK;
 /* Returns whether valid rules let the group or others list a directory but not reach its files, as "640" does. `mode` is their result. */
 bool chmod_blocks_directory(const struct chmod_rules *r, mode_t mode);
+/* Returns what valid rules make of a mode, which includes the file type. */
+mode_t chmod_result(const struct chmod_rules *r, mode_t mode);
 /* Applies valid rules to the files and directories of a plan. A directory stays accessible to its owner. */
 void chmod_apply(const struct chmod_rules *r, struct manifest *plan);
 
