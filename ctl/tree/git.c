@@ -35,6 +35,7 @@ struct reader {
     const struct tree_filter *filter;
     const char *dir;
     struct buf cwd;            /* the deepest existing directory of dir, in which git runs */
+    struct buf git_dir;        /* the option that names the repository; empty: git searches for it */
     struct buf prefix;         /* the path of dir in the repository: empty, or with a trailing '/' */
     struct buf listing;        /* the output of git ls-tree */
     struct path_map map;       /* of the listing, by path in the repository */
@@ -77,15 +78,15 @@ static char **make_environment(void)
 /* The caller has set the input, the output and the limit in r->git. Call finish even after a failure. */
 static enum status start(struct reader *r, const char *const *words)
 {
-    const char *const first[] = {"git", "-C", buf_text(&r->cwd)};
-    size_t count = 0, first_count = COUNT_OF(first);
+    const char *const first[] = {"git", "-C", buf_text(&r->cwd), buf_text(&r->git_dir)};
+    size_t count = 0, first_count = COUNT_OF(first) - (buf_len(&r->git_dir) ? 0 : 1);
     const char **argv;
     enum status st;
 
     while (words[count])
         count++;
     r->git.argv = argv = mem_zero((first_count + count + 1) * sizeof *argv);
-    memcpy(argv, first, sizeof first);
+    memcpy(argv, first, first_count * sizeof *argv);
     memcpy(argv + first_count, words, count * sizeof *argv);
     r->git.environment = make_environment();
     r->git.streams[STDIN_FILENO] = r->git.streams[STDERR_FILENO] = SUBPROCESS_CAPTURE;
@@ -126,6 +127,34 @@ static enum status run(struct reader *r, const char *const *words, struct buf *r
 }
 
 /* ---- finding the commit and the directory ---- */
+
+static bool has_entry(const char *dir, const char *name)
+{
+    CLEANUP(buf_fini) struct buf path = {0};
+
+    buf_printf(&path, "%s/%s", dir, name);
+    return access(buf_text(&path), F_OK) == 0;
+}
+
+/*
+ * With safe.bareRepository=explicit, git refuses a bare repository that it has found by searching. So the repository is named if the search
+ * would end at GIT_DIR, which git sets for its hooks. Any other repository stays protected.
+ */
+static void name_own_repository(struct reader *r)
+{
+    const char *named = getenv("GIT_DIR");
+    char own[PATH_MAX], dir[PATH_MAX];
+
+    if (!named || !realpath(named, own) || !realpath(buf_text(&r->cwd), dir))
+        return;
+    for (; *dir && !has_entry(dir, ".git"); *strrchr(dir, '/') = 0) {
+        if (!has_entry(dir, "HEAD") || !has_entry(dir, "objects"))
+            continue;
+        if (strcmp(dir, own) == 0)
+            buf_printf(&r->git_dir, "--git-dir=%s", own);
+        return;
+    }
+}
 
 /* Sets r->cwd, and returns the rest of r->dir. */
 static struct slice split_existing(struct reader *r)
@@ -198,6 +227,7 @@ static enum status find_prefix(struct reader *r)
 {
     struct slice rest = split_existing(r);
 
+    name_own_repository(r);
     RETURN_IF_ERROR(append_prefix(r, &r->prefix));
     while (rest.len) {
         struct slice name = slice_cut_at(&rest, '/');
@@ -467,6 +497,7 @@ static void reader_fini(struct reader *r)
     path_map_fini(&r->map);
     buf_fini(&r->listing);
     buf_fini(&r->prefix);
+    buf_fini(&r->git_dir);
     buf_fini(&r->cwd);
 }
 
@@ -496,6 +527,7 @@ enum status git_find_ancestry(const char *dir, const char *id, struct slice othe
     CLEANUP(buf_fini) struct buf text = {0};
 
     (void)split_existing(&r);
+    name_own_repository(&r);
     buf_append_slice(&text, other);
     if (strspn(buf_text(&text), HEX_DIGITS) == other.len &&
         run(&r, WORDS("merge-base", "--is-ancestor", buf_text(&text), id), NULL) == ST_OK) {
