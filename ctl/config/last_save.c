@@ -24,7 +24,7 @@
 #define SAVE_NS_MAX (60 * NS_PER_S)  /* a file that changes for longer is a log, or a program rewrites it periodically */
 #define WINDOW_REVS 10000            /* how much of the history before the last change is read */
 #define TARGET_BYTES_SHOWN 200
-#define ADVICE_BYTES_MAX 900         /* with the path once more; struct error would cut the commands of a longer text */
+#define ADVICE_BYTES_MAX 900 /* with the path once more; struct error would cut the commands of a longer text */
 
 struct change {
     int64_t rev, time_ns;
@@ -37,7 +37,7 @@ struct search {
     struct slice key;       /* that was given, and then the one that was saved last among those that its symbolic links lead to */
     bool is_link;
     struct slice lost_target; /* of a link on the way that leads out of the store, or to what the user may not read; empty: none */
-    struct change *list; /* sorted by revision, with the file before its attributes */
+    struct change *list;      /* sorted by revision, with the file before its attributes */
     size_t count, cap;
     struct change last; /* of the content; rev is 0 if there is none */
     struct buf author;  /* of `last` */
