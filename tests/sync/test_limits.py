@@ -10,10 +10,14 @@ from conftest import records, wait_states
 from syncing import fill, texts
 
 MODES = [["--check-only"], ["--waves=1", "--soak=0s"]]
-CHANGES = {"value": ({"large": "x" * 3_000_000}, "/app/large: the file has 3000000 bytes"), "count": ({f"{i}": "1" for i in range(600)}, "--max-txn-ops")}
+CHANGES = {
+    "value": ({"large": "x" * 3_000_000}, "/app/large: the file has 3000000 bytes"),
+    "count": ({f"{i}": "1" for i in range(600)}, "--max-txn-ops"),
+}
+CASES = [("raftd", "value"), ("etcd", "value"), ("etcd", "count")]
 
 
-@pytest.mark.parametrize(("store", "change"), tiers.variants([("raftd", "value"), ("etcd", "value"), ("etcd", "count")], [("raftd", "value")]))
+@pytest.mark.parametrize(("store", "change"), tiers.variants(CASES, CASES[:1]))
 def test_a_change_that_exceeds_a_limit_fails_before_any_host_sees_it(raftd, start, tmp_path, store, change):
     program, (files, error) = raftd if store == "raftd" else programs.peer("etcd-3.7.1"), CHANGES[change]
     with servers.Node(program, tmp_path, flags=["--max-txn-ops=16"] * (change == "count")) as node:

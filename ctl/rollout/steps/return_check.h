@@ -10,7 +10,7 @@
 
 /* Checks the listed hosts, and sends the rollback of the saved publication as a dry run. Blocks. */
 void return_check_rollout(struct rollout *r, const struct changes *ch);
-/* Checks and previews the hosts of a publication that only the cluster rolls back. Its commit stores, and so checks, that rollback. Blocks. */
+/* Checks and previews the hosts of a publication that only the cluster rolls back. Its commit checks that rollback. Blocks. */
 enum status return_check_unconfirmed(struct client *c, const struct changes *ch, struct preview *preview,
                                      struct error *ret_error) MUST_CHECK;
 

@@ -85,7 +85,15 @@ def link(node, path, target):
     raftctl.run(node, "put", "--link", path, target)
 
 
-@pytest.mark.parametrize("links", [{"/web/on/shop": "../../app/my $file"}, {"/web/on/shop": "next", "/web/on/next": "../../app/my $file"}, {"/web/on": "../app", "/app/shop": "my $file"}], ids=["link", "chain", "directory"])
+@pytest.mark.parametrize(
+    "links",
+    [
+        {"/web/on/shop": "../../app/my $file"},
+        {"/web/on/shop": "next", "/web/on/next": "../../app/my $file"},
+        {"/web/on": "../app", "/app/shop": "my $file"},
+    ],
+    ids=["link", "chain", "directory"],
+)
 @pytest.mark.parametrize("value", [b"bad", None])
 def test_the_command_takes_back_a_save_through_a_link(node, write, links, value):
     write(0, b"good")

@@ -30,7 +30,8 @@ def bare(tmp_path):
 def test_a_hook_publishes_from_its_own_repository(node, bare, tmp_path, hook, directory):
     words = shlex.join(map(str, raftctl.command(node, "publish", "--ff-only")))
     setting = " ".join(f"{name}={value}" for name, value in EXPLICIT.items())
-    (bare / "hooks" / hook).write_text(f'#!/bin/sh\nread old new ref\n{setting} {words} "{directory}" /app --git "$new" 2>>{tmp_path}/errors\n')
+    command = f'{setting} {words} "{directory}" /app --git "$new" 2>>{tmp_path}/errors'
+    (bare / "hooks" / hook).write_text(f"#!/bin/sh\nread old new ref\n{command}\n")
     (bare / "hooks" / hook).chmod(0o755)
     for limit in "2", "3":
         commit(tmp_path / "work", {"app/limit": limit, "hooks/limit": limit})
