@@ -3,6 +3,7 @@
  * Preloaded into raftctl sync. It counts the calls that change files, and disturbs the one with the number SYNC_FAULT_AT: with
  * SYNC_FAULT=kill the process is killed before it, and otherwise it fails with ENOSPC. The call's name goes to standard error.
  * With SYNC_FAULT=stop, the process instead stops with SIGSTOP before each write. SYNC_FAULT=cut is like kill, but counts only syncs.
+ * The process never sleeps, or each of the many returns would wait for the next second. It reports the first sleep that it skips.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -15,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 static long remaining;
@@ -68,6 +70,17 @@ static bool is_state_file(const char *name)
 }
 
 /* NOLINTBEGIN(bugprone-macro-parentheses, readability-inconsistent-declaration-parameter-name) */
+int nanosleep(const struct timespec *duration, struct timespec *left)
+{
+    static unsigned count;
+
+    (void)duration;
+    (void)left;
+    if (count++ == 0)
+        fputs("skipped a sleep\n", stderr);
+    return 0;
+}
+
 #define WRAP(type, name, counts, parameters, arguments)                                                                                    \
     type name parameters                                                                                                                   \
     {                                                                                                                                      \

@@ -82,6 +82,7 @@ def each_mode(*quick):
 def check_each_step(stores, library, tmp_path, mounts, request, mode, is_first, is_bad, fault):
     """Injects the fault at each step of this tier in turn. The last good version must run afterwards."""
     old_store, new_store = stores
+    sleepless = preload.add(library, {})
     stride = STRIDE * (3 if mode in ("render", "apart", "image") else 1)  # most of their steps are those of another mode
     if tiers.TIER == tiers.FULL and (mode, is_first, is_bad) == ("exchange", False, True):  # an update and its reversal
         stride = 1
@@ -100,7 +101,7 @@ def check_each_step(stores, library, tmp_path, mounts, request, mode, is_first, 
             assert done.returncode == -signal.SIGKILL
             if mode not in ("in-place", "apart", "image"):
                 assert host.files() in (host.before, host.after)
-            host.run(f"unix://{tmp_path}/no-store", "--command-timeout=1ms")
+            host.run(f"unix://{tmp_path}/no-store", "--command-timeout=1ms", environment=sleepless)
         else:
             assert done.returncode in (1, is_bad)
         if done.returncode == 0:
@@ -109,5 +110,5 @@ def check_each_step(stores, library, tmp_path, mounts, request, mode, is_first, 
         if number % REPORT_STRIDE == 0:
             assert_reports(new_store, host, "rejected" if is_bad else "applied")
         else:
-            assert host.run(new_store).returncode == is_bad
+            assert host.run(new_store, environment=sleepless).returncode == is_bad
         host.assert_runs(host.before if is_bad else host.after)

@@ -1,9 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A service that, like BIND, loads a file only if it is newer than the one that it has. It compares nanoseconds."""
+"""A service that, like BIND, loads a file only if it is newer than the one that it has. It compares nanoseconds.
+
+Seconds checks what a service needs that compares whole seconds.
+"""
 
 import contextlib
 import os
 import stat
+
+NS_PER_S = 10**9
 
 
 def snapshot(directory):
@@ -61,3 +66,28 @@ class Loader:
         self._load(found := snapshot(self.directory))
         skipped = {name: (entry, self._held[name]) for name, entry in found.items() if entry[1] != self._held[name][1]}
         assert not skipped, f"Time: files of {self.directory} are not newer than the loaded ones; {{path: (found, loaded)}} is {skipped}"
+
+
+class Seconds:
+    """A service that compares whole seconds, as Python does for a .pyc. It may miss an ordinary change, but no return, nor what follows one.
+
+    A file returns if the service has seen its first line before, unless the caller knows that an ordinary change has repeated that line.
+    """
+
+    def __init__(self, directory):
+        self.directory = directory
+        self._held, self._seen, self._returned = {}, set(), set()
+        self.reload()
+
+    def reload(self, may_return=True):
+        for name, (time_ns, text) in snapshot(self.directory).items():
+            line, is_file, _ = text.partition("\n")  # the target of a link has no newline
+            held_second, held_line = self._held.get(name, (0, None))
+            if not is_file or line == held_line:
+                continue
+            is_return = may_return and (name, line) in self._seen
+            if is_return or name in self._returned:
+                assert time_ns // NS_PER_S > held_second, f"Time: {self.directory / name} has {line!r} in the second of {held_line!r}"
+            self._held[name] = time_ns // NS_PER_S, line
+            self._seen.add((name, line))
+            self._returned = self._returned | {name} if is_return else self._returned - {name}

@@ -101,9 +101,10 @@ class PoweredHost:
             self.assert_has(after)
         elif "--in-place" not in self.options:
             self.assert_has(before, after, Host.installed(self.mode, NEW))
-        self.run(f"unix://{self.dir}/no-store", "--command-timeout=1ms")  # the service starts before the network
+        sleepless = preload.add(library, {})
+        self.run(f"unix://{self.dir}/no-store", "--command-timeout=1ms", environment=sleepless)  # the service starts before the network
         self.assert_has(after, *[before] * is_cut)
-        assert self.run(store) == (before == after)
+        assert self.run(store, environment=sleepless) == (before == after)
         self.assert_has(after)
         return is_cut
 

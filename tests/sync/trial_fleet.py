@@ -21,7 +21,7 @@ import raftctl
 import relays
 import servers
 import syncing
-from loader import Loader
+from loader import Loader, Seconds
 from trial_draw import (
     APPEND,
     BACKUP,
@@ -128,6 +128,7 @@ class Host:
         if plan.has_package:
             self._install_package()
         self.loader = Loader(self.dir) if program == raftctl.find() else None  # releases up to 0.9.0 return files with their old times
+        self.seconds = Seconds(self.dir)
 
     def __repr__(self):
         return self.name
@@ -195,7 +196,7 @@ class Host:
 
     def _options(self):
         def hook(verb):
-            request = f"echo {self.name} {self.starts} {verb} $$ > '{self.fleet.home}/requests'"
+            request = f"echo {self.name} {self.starts} {verb} $$ $RAFTFS_REVISION > '{self.fleet.home}/requests'"
             end = "{ [ $status = 0 ] || echo “défaut”; exit $status; }"
             reply = f"while read pid status; do [ $pid != $$ ] || {end}; done < '{self.home}/replies{self.starts}'"
             return f"--{verb}={request}; {reply}"
@@ -297,6 +298,7 @@ class Fleet:
         self.hosts = []
         self.culprit = None  # the Service that harms the others
         self.on_command = lambda host, verb: None  # runs after the service has acted, and before the command exits
+        self.may_return = lambda revision: True  # False if that revision can be an ordinary change that repeats an earlier text
         self.journal = []
         self.has_users = False
         self.environment = dict(os.environ)  # of the processes that have a clock
@@ -332,7 +334,7 @@ class Fleet:
                 self._answer(*line.decode().split())
         return result
 
-    def _answer(self, name, starts, verb, pid):
+    def _answer(self, name, starts, verb, pid, revision):
         (host,) = (host for host in self.hosts if host.name == name)
 
         def is_current():
@@ -349,6 +351,7 @@ class Fleet:
             self.journal.append(f"{name} {verb} {files}: {status}")
         if verb == "reload" and host.loader:
             host.loader.reload()
+            host.seconds.reload(self.may_return(int(revision)))
         self.on_command(host, verb)
         if is_current() and status is HANGS:
             host.is_hanging = True

@@ -226,6 +226,19 @@ static enum deploy_mode choose_mode(struct updater *u, const struct listing *l, 
     return u->was_failing ? DEPLOY_FINAL : DEPLOY_REVERSIBLE;
 }
 
+/* The host may have missed revisions, so the note need not name its version. */
+static bool has_undo_after(const struct listing *l, int64_t rev)
+{
+    CLEANUP(arena_fini) struct arena arena = {0};
+    struct note n;
+
+    arena_init(&arena);
+    for (size_t i = 0; i < l->first_file; i++)
+        if (l->keys.list[i]->mod_revision > rev && note_decode(l->keys.list[i], &arena, &n) && (n.rollback_of || n.revert_of))
+            return true;
+    return false;
+}
+
 /* On success, b->is_changed says whether the target would change. */
 static enum status check_only(struct updater *u, const struct listing *l, int64_t lease, struct build *b, struct error *ret_error)
 {
@@ -447,7 +460,10 @@ static enum status apply(struct updater *u, const struct listing *l, struct buil
     if (u->unproven.marker.rev)
         RETURN_IF_ERROR(trial_extend(&u->trial, m, &u->unproven, ret_error));
     u->has_plain_plan = !has_editor_files(b->plan);
-    return *u->render.command ? apply_with_render(u, b, mode, ret_error) : deploy_run(b, mode, &u->check, &u->reload, ret_error);
+    m->is_undoing = m->current.rev && has_undo_after(l, m->current.rev);
+    st = *u->render.command ? apply_with_render(u, b, mode, ret_error) : deploy_run(b, mode, &u->check, &u->reload, ret_error);
+    m->is_undoing = false;
+    return st;
 }
 
 static struct build build_of(const struct updater *u, const struct listing *l, struct manifest *plan)

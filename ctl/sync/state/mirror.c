@@ -114,6 +114,20 @@ void mirror_cache(struct mirror *m, const char *name, const struct manifest *man
     (void)save(m, name, manifest, false, &ignored);
 }
 
+int64_t mirror_get_time_ns(const struct mirror *m, const char *name)
+{
+    struct stat s;
+
+    return fstatat(m->state_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0 ? file_identity_of(&s).mtime_ns : 0;
+}
+
+void mirror_set_time(const struct mirror *m, const char *name, int64_t time_ns)
+{
+    const struct timespec times[] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = time_ns / NS_PER_S, .tv_nsec = time_ns % NS_PER_S}};
+
+    utimensat(m->state_fd, name, times, AT_SYMLINK_NOFOLLOW);
+}
+
 static enum status store_phase(struct mirror *m, struct error *ret_error)
 {
     const char *from = phase_files[m->stored.phase], *to = phase_files[m->machine.phase];

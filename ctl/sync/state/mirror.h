@@ -23,6 +23,7 @@
 #define MIRROR_PROVEN "proven"
 #define MIRROR_RENDERED "rendered"
 #define MIRROR_REWIND "rewind"
+#define MIRROR_SCRUBBED "scrubbed"
 #define MIRROR_SOURCE "source"
 
 struct mirror_options {
@@ -53,6 +54,7 @@ struct mirror {
     bool is_empty;         /* as of the last scan: DIR is missing or has no entries */
     bool needs_scrub;      /* the operator has asked for one (scrub.h) */
     bool is_scrubbed;      /* since the boot */
+    bool is_undoing;       /* during an update: the store's tree comes from a rollback or a revert, of any revision */
 };
 
 /* Locks and loads the state directory. Fails if the first version would replace foreign files. Call mirror_close even after a failure. */
@@ -93,6 +95,11 @@ enum status mirror_load(struct mirror *m, const char *name, struct manifest *ret
 enum status mirror_save(struct mirror *m, const char *name, const struct manifest *manifest, struct error *ret_error) MUST_CHECK;
 /* Saves a manifest that may get lost: it is not flushed, and errors are ignored. */
 void mirror_cache(struct mirror *m, const char *name, const struct manifest *manifest);
+
+/* Returns the modification time of `name` in the state directory, or 0. */
+int64_t mirror_get_time_ns(const struct mirror *m, const char *name);
+/* Sets that time, and ignores errors. */
+void mirror_set_time(const struct mirror *m, const char *name, int64_t time_ns);
 
 /* Renames `name` in the state directory, if it exists, for mirror_tidy to remove it. Freeing its blocks would delay the reload. */
 enum status mirror_discard(struct mirror *m, const char *name, struct error *ret_error) MUST_CHECK;

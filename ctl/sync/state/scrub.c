@@ -11,25 +11,26 @@
 #include "ctl/sync/state/kept_tree.h"
 #include "ctl/sync/state/rewind.h"
 
-#define SCRUBBED "scrubbed"
-
 static bool is_recorded(const struct mirror *m)
 {
     struct boot_id stored = {""};
-    CLEANUP(close_cleanup) int fd = walk_open_file(m->state_fd, SCRUBBED);
+    CLEANUP(close_cleanup) int fd = walk_open_file(m->state_fd, MIRROR_SCRUBBED);
 
     return fd >= 0 && read(fd, stored.text, sizeof stored.text - 1) > 0 && strcmp(stored.text, boot_id().text) == 0;
 }
 
-/* A lost record only costs another scrub. */
+/* A lost record only costs another scrub. The file keeps its time, which belongs to the last return (retime.h). */
 static void record(const struct mirror *m)
 {
     struct boot_id id = boot_id();
-    int fd = file_create_fresh(m->state_fd, SCRUBBED);
+    int64_t time_ns = mirror_get_time_ns(m, MIRROR_SCRUBBED);
+    int fd = file_create_fresh(m->state_fd, MIRROR_SCRUBBED);
 
     if (fd >= 0)
         (void)!file_write_all(fd, id.text, strlen(id.text));
     walk_close(fd);
+    if (time_ns)
+        mirror_set_time(m, MIRROR_SCRUBBED, time_ns);
 }
 
 static bool scrub_dir(struct mirror *m, size_t *corrupt_count)
@@ -94,5 +95,5 @@ void scrub_if_due(struct mirror *m)
     if (is_done)
         record(m);
     else
-        unlinkat(m->state_fd, SCRUBBED, 0);
+        unlinkat(m->state_fd, MIRROR_SCRUBBED, 0);
 }

@@ -36,6 +36,20 @@ static enum status commit(struct mirror *m, struct error *ret_error)
     return m->next.is_none ? restore_dir(m, ret_error) : ST_OK;
 }
 
+static enum status switch_forward(struct mirror *m, struct error *ret_error)
+{
+    RETURN_IF_ERROR(m->next.layout == LAYOUT_EXCHANGE ? exchange_switch(m, ret_error) : in_place_switch(m, ret_error));
+    retime_note_switch(m);
+    return ST_OK;
+}
+
+static enum status revert(struct mirror *m, struct error *ret_error)
+{
+    RETURN_IF_ERROR(m->next.layout == LAYOUT_EXCHANGE ? exchange_revert(m, ret_error) : in_place_revert(m, ret_error));
+    retime_note_switch(m);
+    return ST_OK;
+}
+
 static enum status perform(struct mirror *m, enum install_step step, const struct hook *reload, struct error *ret_error)
 {
     bool is_exchange = m->next.layout == LAYOUT_EXCHANGE;
@@ -43,7 +57,7 @@ static enum status perform(struct mirror *m, enum install_step step, const struc
 
     switch (step) {
     case STEP_SWITCH:
-        return is_exchange ? exchange_switch(m, ret_error) : in_place_switch(m, ret_error);
+        return switch_forward(m, ret_error);
     case STEP_RELOAD:
         mirror_hide_leftovers(m, m->machine.phase == PHASE_IDLE);
         return hook_run(reload, m, &(struct hook_call){.dir = mirror_dir(m), .rev = rev}, ret_error);
@@ -52,7 +66,7 @@ static enum status perform(struct mirror *m, enum install_step step, const struc
     case STEP_UNCOMMIT:
         return is_exchange ? rewind_uncommit(m, MIRROR_BUILD, ret_error) : in_place_uncommit(m, ret_error);
     case STEP_REVERT:
-        return is_exchange ? exchange_revert(m, ret_error) : in_place_revert(m, ret_error);
+        return revert(m, ret_error);
     default:
         return ST_OK;
     }

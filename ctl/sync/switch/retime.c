@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "common/array.h"
@@ -11,6 +12,7 @@
 #include "common/log.h"
 
 #define TICK_MAX_NS (2 * NS_PER_S) /* of the clock for file times, on the coarsest file system */
+#define WAITS_MAX 4                /* for one file; a coarse clock can need several */
 
 /* An entry and its status. The mode is 0 if it does not exist. */
 struct found {
@@ -65,6 +67,45 @@ static void break_tie(struct found *incoming, int64_t live_ns)
     for (size_t i = 0; i < COUNT_OF(steps_ns) && get_time_ns(incoming) <= live_ns; i++)
         if (!set_time(incoming, live_ns + steps_ns[i]))
             return;
+}
+
+static int64_t next_second_ns(int64_t time_ns)
+{
+    return (time_ns / NS_PER_S + 1) * NS_PER_S;
+}
+
+/*
+ * Returns the earliest time for a changed file that has the time own_ns. If it replaces nothing, live_ns is 0. A file that returns can then
+ * follow one that an earlier version has deleted, and that one was older than the manifest.
+ */
+static int64_t find_earliest_ns(const struct retime *r, int64_t own_ns, int64_t live_ns)
+{
+    int64_t replaced_ns;
+
+    if (!r->is_return)
+        return r->earliest_ns;
+    replaced_ns = live_ns ? live_ns : mirror_get_time_ns(r->mirror, MIRROR_MANIFEST);
+    if (replaced_ns < r->earliest_ns || replaced_ns > own_ns + TICK_MAX_NS)
+        return r->earliest_ns;
+    return next_second_ns(replaced_ns);
+}
+
+/*
+ * Sleeps until the file gets that time from its file system, whose clock can differ from this machine's. Setting a time in the future instead
+ * would make the file newer than what a service derives from it. A time that is far ahead is wrong.
+ */
+static void wait_for_time(struct retime *r, struct found *f, int64_t earliest_ns)
+{
+    if (earliest_ns > next_second_ns(get_time_ns(f) + TICK_MAX_NS))
+        return;
+    for (int i = 0; i < WAITS_MAX && get_time_ns(f) < earliest_ns; i++) {
+        for (int64_t left_ns = earliest_ns - get_time_ns(f); left_ns > 0; left_ns -= LOOP_YIELD_NS) {
+            nanosleep(&(struct timespec){.tv_nsec = LOOP_YIELD_NS}, NULL);
+            loop_yield_if_due(&r->mirror->yield);
+        }
+        if (!set_current_time(f))
+            return;
+    }
 }
 
 /* Reads the file only if no manifest has its digest, because it has local changes or is foreign. The bad version is live meanwhile. */
@@ -140,6 +181,7 @@ static void retime_file(struct retime *r, struct found *incoming, const struct f
         if (!needs_live_time(incoming, live_ns) || !set_time(incoming, live_ns))
             return;
     } else if (set_current_time(incoming)) {
+        wait_for_time(r, incoming, find_earliest_ns(r, get_time_ns(incoming), live_ns));
         break_tie(incoming, live_ns);
     } else {
         warn_of_old_time(r);
@@ -185,9 +227,15 @@ static bool visit_child(void *arg, int dir_fd, const char *name)
     return true;
 }
 
+static bool is_return(const struct mirror *m)
+{
+    return m->machine.phase == PHASE_REVERTING || m->next.is_return || m->is_undoing;
+}
+
 void retime_begin(struct retime *r, struct mirror *m, struct manifest *manifest)
 {
-    *r = (struct retime){.mirror = m, .manifest = manifest};
+    *r = (struct retime){
+        .mirror = m, .manifest = manifest, .earliest_ns = mirror_get_time_ns(m, MIRROR_SCRUBBED), .is_return = is_return(m)};
 }
 
 void retime_entry(struct retime *r, const char *stored, const char *path)
@@ -221,17 +269,18 @@ void retime_tree(struct mirror *m, struct manifest *manifest, const char *stored
 }
 
 /* The live file may have been edited during the check, after the build has copied it with its time. */
-static bool has_right_time(const struct manifest *current, const struct manifest_entry *e)
+static bool has_right_time(const struct retime *r, const struct manifest_entry *e)
 {
-    const struct manifest_entry *old = manifest_find(current, e->path);
+    const struct manifest_entry *old = manifest_find(&r->mirror->current, e->path);
+    int64_t own_ns = e->identity.mtime_ns;
 
     if (!old)
-        return !e->found.mode;
+        return !e->found.mode && own_ns >= find_earliest_ns(r, own_ns, 0);
     if (!old->is_intact)
         return false;
     if (memcmp(old->sha256, e->sha256, sizeof e->sha256) == 0 && old->mode == e->mode)
         return true;
-    return e->identity.mtime_ns > old->identity.mtime_ns;
+    return own_ns > old->identity.mtime_ns && own_ns >= find_earliest_ns(r, own_ns, old->identity.mtime_ns);
 }
 
 void retime_build(struct mirror *m)
@@ -241,7 +290,7 @@ void retime_build(struct mirror *m)
 
     retime_begin(&r, m, &m->next);
     for (const struct manifest_entry *e = m->next.entries; e < m->next.entries + m->next.count; e++) {
-        if (S_ISDIR(e->mode) || has_right_time(&m->current, e))
+        if (S_ISDIR(e->mode) || has_right_time(&r, e))
             continue;
         buf_clear(&stored);
         buf_printf(&stored, MIRROR_BUILD "/%s", e->path);
@@ -271,4 +320,12 @@ void retime_checked(struct mirror *m, struct manifest *plan)
             flush_time(&r, &f);
     }
     retime_end(&r);
+}
+
+void retime_note_switch(struct mirror *m)
+{
+    struct found f = {.place = {m->state_fd, MIRROR_SCRUBBED}};
+
+    if (is_return(m) && set_current_time(&f))
+        set_time(&f, next_second_ns(get_time_ns(&f)));
 }

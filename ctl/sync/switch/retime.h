@@ -10,6 +10,10 @@
  *
  * The times are on disk before the move, and the calls can be repeated. So the recovery from a crash needs no record of them. A failure is
  * only logged, because it must not prevent a return.
+ *
+ * Many programs compare whole seconds. So a file that returns waits for a later second than that of the live one, and the files of the next
+ * change wait for a later second than that of the return. No other file waits. The earliest time for the next change is stored as the
+ * modification time of MIRROR_SCRUBBED. That needs no free space, and outlasts a restart and the removal of a first version.
  */
 #ifndef CTL_SYNC_SWITCH_RETIME_H
 #define CTL_SYNC_SWITCH_RETIME_H
@@ -19,9 +23,10 @@
 struct retime {
     struct mirror *mirror;
     struct manifest *manifest;
-    struct buf path; /* of the incoming entry, relative to DIR */
+    struct buf path;     /* of the incoming entry, relative to DIR */
+    int64_t earliest_ns; /* for any changed file: the second after the last return */
     size_t fsync_count;
-    bool needs_syncfs, has_warned;
+    bool is_return, needs_syncfs, has_warned;
 };
 
 /* `manifest` lists the incoming version, and gets the new times. m->next must be the manifest of the switch. */
@@ -33,12 +38,14 @@ void retime_end(struct retime *r);
 
 /* Makes the three calls for a whole tree that will replace DIR. */
 void retime_tree(struct mirror *m, struct manifest *manifest, const char *stored);
-/* Sets the times in build/ that the build could not know. DIR must be freshly scanned. An ordinary change takes no system call. */
+/* Sets the times in build/ that the build could not know. DIR must be freshly scanned. An ordinary change takes one system call. */
 void retime_build(struct mirror *m);
 /*
  * Gives the changed files of `plan` in build/ the current time after a check. What a service has derived from the old files during the
  * check must not look newer than them. Call it before retime_build().
  */
 void retime_checked(struct mirror *m, struct manifest *plan);
+/* Call it when a switch or a revert has moved its entries. After a return, the files of the next change wait for the next second. */
+void retime_note_switch(struct mirror *m);
 
 #endif
