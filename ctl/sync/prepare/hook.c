@@ -16,6 +16,7 @@
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
+#include "ctl/sync/prepare/process_tree.h"
 
 #define OUTPUT_TAIL_BYTES 500 /* fits into an error message, together with the host's name */
 #define EXIT_CANNOT_RUN 126
@@ -29,7 +30,7 @@ static volatile sig_atomic_t running_pid;
 void hook_terminate(void)
 {
     if (running_pid)
-        kill(-running_pid, SIGTERM);
+        process_tree_end(running_pid);
 }
 
 void hook_reap_orphans(void)

@@ -26,7 +26,7 @@ enum status hook_run(const struct hook *h, struct mirror *m, const struct hook_c
 bool hook_can_mount(struct mirror *m);
 /* Makes the kernel reap the orphans that a container's first process inherits. hook_run reaps them itself while it waits. */
 void hook_reap_orphans(void);
-/* Terminates the running command, if any. Safe in a signal handler. */
+/* Ends the running command, if any, and waits for that (process_tree.h). Safe in a signal handler. The caller must exit afterwards. */
 void hook_terminate(void);
 
 #endif
