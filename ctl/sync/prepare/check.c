@@ -10,6 +10,8 @@
 #include "common/cleanup.h"
 
 #define VIEW "view"
+#define COVER WALK_HIDDEN_SUFFIX /* in view/ */
+#define OPEN_DIR_MODE (ACCESSPERMS & ~(mode_t)(S_IWGRP | S_IWOTH))
 
 struct view {
     struct mirror *mirror;
@@ -83,6 +85,13 @@ static void add_entries(struct view *v)
     walk_each(AT_FDCWD, buf_len(&v->real) ? buf_text(&v->real) : "/", add_entry, v);
 }
 
+/* Every user may enter it, whatever the umask is. The state directory keeps other users out. */
+static void create_open_dir(struct view *v, const char *path)
+{
+    if (!v->error && (mkdir(path, OPEN_DIR_MODE) < 0 || (chmod(path, OPEN_DIR_MODE) < 0 && !rights_are_refused())))
+        v->error = errno;
+}
+
 /* Leaves the path of DIR in v->real. */
 static void add_ancestors(struct view *v)
 {
@@ -90,8 +99,7 @@ static void add_ancestors(struct view *v)
 
     for (struct slice rest = slice_of_text(mirror_dir(v->mirror) + 1); rest.len && !v->error;) {
         v->except = slice_cut_at(&rest, '/');
-        if (mkdir(in_view(v, path), ACCESSPERMS & ~(mode_t)(S_IWGRP | S_IWOTH)) < 0)
-            v->error = errno;
+        create_open_dir(v, in_view(v, path));
         add_entries(v);
         buf_append_byte(&v->real, '/');
         buf_append_slice(&v->real, v->except);
@@ -114,6 +122,57 @@ static void add_foreign(struct view *v)
     }
 }
 
+static bool is_state_in_state_dir(void *arg, int dir_fd, const char *name)
+{
+    (void)arg;
+    (void)dir_fd;
+    return mirror_is_apart_state_name(name);
+}
+
+/* sync creates --state-dir as a private directory. If the operator keeps other files there, the command may need them, so it stays. */
+static struct buf *find_private_dir(struct mirror *m)
+{
+    struct buf *parent = &m->state_parent;
+
+    return buf_len(parent) && walk_each(AT_FDCWD, buf_text(parent), is_state_in_state_dir, NULL) ? parent : &m->state_path;
+}
+
+/*
+ * The command may run as another user, who cannot enter the state directory. So its namespace covers that with open directories, which lead
+ * to the view and to nothing else. The view keeps its path, because a daemon outside the namespace may be asked to read it.
+ */
+static void open_way_to_view(struct view *v)
+{
+    struct buf *covered = find_private_dir(v->mirror);
+    CLEANUP(buf_fini) struct buf cover = {0}, way = {0};
+
+    buf_printf(&cover, "%s/" COVER, buf_text(&v->root));
+    buf_append_slice(&way, buf_slice(&cover));
+    create_open_dir(v, buf_text(&way));
+    for (struct slice rest = slice_behind(buf_slice(&v->root), buf_len(covered) + 1); rest.len;) {
+        buf_append_byte(&way, '/');
+        buf_append_slice(&way, slice_cut_at(&rest, '/'));
+        create_open_dir(v, buf_text(&way));
+    }
+    add_mount(v, buf_text(&v->root), buf_text(&way));
+    add_mount(v, buf_text(&cover), buf_text(covered));
+}
+
+/* Adds the mounts that show the new version `dir` under all its names. Returns its path for the command. */
+static const char *mount_version(struct view *v, const char *dir, bool covers_file)
+{
+    struct mirror *m = v->mirror;
+    CLEANUP(buf_fini) struct buf file = {0};
+
+    buf_printf(&file, "%s/%s", dir, v->plan->entries[v->plan->count - 1].path);
+    add_mount(v, covers_file ? buf_text(&file) : dir, covers_file ? buf_text(&m->path) : mirror_dir(m));
+    buf_append_byte(&v->real, '/');
+    if (!covers_file && slice_has_prefix(buf_slice(&v->root), buf_slice(&v->real))) /* the mount covers the state directory */
+        return mirror_dir(m);
+    open_way_to_view(v);
+    return dir;
+}
+
 /* `dir` is the new version in the view. */
 static enum status run_in_view(const struct hook *check, struct view *v, const char *dir, struct error *ret_error)
 {
@@ -122,23 +181,18 @@ static enum status run_in_view(const struct hook *check, struct view *v, const c
     bool can_mount = hook_can_mount(m), covers_file = m->layout == LAYOUT_FILE && S_ISREG(last->mode) && S_ISREG(last->found.mode);
     bool is_temporary = can_mount && !v->plan->entries[0].found.mode; /* DIR is needed as a mount point */
     struct hook_call call = {.dir = dir, .rev = v->plan->rev, .runs_in_dir = true};
-    CLEANUP(buf_fini) struct buf file = {0};
     enum status st;
 
     v->binds_foreign = can_mount && !covers_file;
     if (mirror_is_shared(m))
         add_foreign(v);
+    if (can_mount)
+        call.dir = mount_version(v, dir, covers_file);
     errno = v->error;
     if (v->error)
         return mirror_fail(m, "create", VIEW, ret_error);
     if (is_temporary && mkdir(mirror_dir(m), S_IRWXU) < 0)
         return error_set(ret_error, ST_IO, "cannot create %s: %s", mirror_dir(m), strerror(errno));
-    buf_printf(&file, "%s/%s", dir, last->path);
-    if (can_mount)
-        add_mount(v, covers_file ? buf_text(&file) : dir, covers_file ? buf_text(&m->path) : mirror_dir(m));
-    buf_append_byte(&v->real, '/');
-    if (v->binds_foreign && slice_has_prefix(buf_slice(&v->root), buf_slice(&v->real))) /* the mount covers the state directory */
-        call.dir = mirror_dir(m);
     call.mounts = buf_slice(&v->mounts);
     st = hook_run(check, m, &call, ret_error);
     if (is_temporary)

@@ -72,6 +72,8 @@ const char *mirror_dir(struct mirror *m);
 /* Returns whether DIR stays in place, and may have foreign entries. */
 bool mirror_is_shared(const struct mirror *m);
 bool mirror_is_state_name(const char *name);
+/* Returns whether that is the name of a state directory in --state-dir. */
+bool mirror_is_apart_state_name(const char *name);
 bool mirror_has_state_inside(struct mirror *m);
 /* Returns whether the files in the state directory get hidden names (walk.h). */
 bool mirror_hides(const struct mirror *m);

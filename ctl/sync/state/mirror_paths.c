@@ -16,6 +16,11 @@ bool mirror_is_state_name(const char *name)
     return *name == '.' && (fnmatch(".*" STATE_SUFFIX, name, 0) == 0 || fnmatch("*" STATE_SUFFIX "-????????", name, 0) == 0);
 }
 
+bool mirror_is_apart_state_name(const char *name)
+{
+    return fnmatch("*.????????" STATE_SUFFIX, name, 0) == 0 || fnmatch("*.????????" STATE_SUFFIX "-????????", name, 0) == 0;
+}
+
 static bool is_below(struct buf *path, struct buf *dir)
 {
     return slice_has_prefix(buf_slice(path), buf_slice(dir)) && strchr("/", buf_text(path)[buf_len(dir)]);
