@@ -189,7 +189,8 @@ static enum status fail_change(struct mirror *m, const struct local_change *c, s
     const char *advice = "";
 
     if (errno == EBUSY)
-        advice = "; it is a mount point, so mount the directory that contains it instead";
+        advice =
+            "; it is a mount point, so mount the directory that contains it instead, or sync to another file and copy that in --reload";
     else if (errno == EEXIST)
         advice = "; something that sync did not create is in the way, so move that away";
     return error_set(ret_error, ST_IO, "cannot replace %s/%.300s: %s%s", mirror_dir(m), c->path, strerror(errno), advice);
