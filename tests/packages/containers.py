@@ -27,6 +27,7 @@ COMMAND_SECONDS = 3 * PATIENCE_SECONDS
 BUILD_SECONDS = 30 * PATIENCE_SECONDS  # a build shares the CPUs with all other tests
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 ENVIRONMENT = {"PATH": PATH, "HOME": "/root", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
+INSTALL_BUILD = f"tar -cC {SHARED} . | tar -xC / --keep-directory-symlink\nsystemd-sysusers raftd.conf\nsystemctl daemon-reload"
 # All mounts are in a namespace of their own, so that removing the test's directory cannot reach through them.
 BOOT = """set -e
 mount -t tmpfs none /run
@@ -114,6 +115,14 @@ class Machine:
                 wait_until(f"{directory} is empty", lambda at=directory: os.rmdir(at) or True)
         self._process, self._cgroups = None, []
 
+    def replace(self):
+        """Boots a new machine with the same name and address."""
+        self.power_off()
+        for part in "upper", "work":
+            (self._directory / part).rename(self._directory / f"old-{part}")
+            (self._directory / part).mkdir()
+        return self.boot()
+
     def _nsenter(self):
         return ["nsenter", f"--target={self._pid}", "--all", "--root", "--wd"]
 
@@ -185,5 +194,5 @@ def with_build(names, build, directory):
         install = ["make", "-C", build, "install", f"DESTDIR={shared}"]
         subprocess.run(install, env=os.environ | {"MAKEFLAGS": ""}, stdout=subprocess.DEVNULL, check=True)
         for machine in made:
-            machine.run(f"tar -cC {SHARED} . | tar -xC / --keep-directory-symlink\nsystemd-sysusers raftd.conf\nsystemctl daemon-reload")
+            machine.run(INSTALL_BUILD)
         yield made
