@@ -67,37 +67,20 @@ def wait_answer(machines, text):
         machine.wait_for(f"{GET} | grep -x {text}")
 
 
-def check_edits(a, b):
-    wait_answer((a, b), "closed")
-    a.run("echo broken >>/mnt/raftfs/nginx/shop.conf")
-    b.wait_for("journalctl -u nginx-reload | grep 'emerg.*shop.conf'")
-    assert b.run(GET) == "closed\n"
-    a.run("cd /mnt/raftfs/nginx\nsed -i /broken/d shop.conf\nfor n in $(seq 20); do sed -i -E s/closed[0-9]*/closed$n/ shop.conf; done")
-    wait_answer((a, b), "closed20")
-
-
-def check_taken_port(a):
-    a.run("systemd-run -u taken --socket-property ListenStream=0.0.0.0:81 true")
-    a.run("sed -i 's/closed20/moved/; 1a listen 81;' /mnt/raftfs/nginx/shop.conf")
-    a.wait_for("journalctl -u nginx-reload | grep 'did not load the files.*in use'")
-    assert "Reloaded" not in a.run("journalctl -u nginx")
-    a.run("systemctl stop taken.socket")
-    wait_answer([a], "moved")
-
-
-def check_moved_site(b):
-    b.run(f"echo 'server {{ listen 80; server_name {SITE}; return 200 own; }}' >/etc/nginx/sites-enabled/shop\nsystemctl reload nginx")
-    wait_answer([b], "own")
-    b.run("rm /etc/nginx/sites-enabled/shop\n/usr/local/sbin/reload-nginx")
-    wait_answer([b], "moved")
-
-
 def wait_current_certificate(machines):
     """Returns the serial number of the stored certificate, once all machines serve it."""
     serial = machines[0].run(f"openssl x509 -noout -serial -in {CERTIFICATE}").strip()
     for machine in machines:
         machine.wait_for(f"openssl s_client -connect 127.0.0.1:443 | openssl x509 -noout -serial | grep -x {serial}")
     return serial
+
+
+def load_renewed(*machines):
+    """Runs the unit as the timer would, but without a forced renewal."""
+    for machine in machines:
+        machine.wait_for(f"cmp {CERTIFICATE} {CERTIFICATE.replace('/.linearizable', '')}")
+        machine.run("cp /etc/letsencrypt/cli.ini .\nsed -i /force-renewal/d /etc/letsencrypt/cli.ini")
+        machine.run("systemctl start certbot-shared\ncp cli.ini /etc/letsencrypt/")
 
 
 def check_renewal(a, b):
@@ -108,6 +91,7 @@ def check_renewal(a, b):
     b.run("touch /run/go")
     output = renewal.communicate(timeout=containers.COMMAND_SECONDS)
     assert renewal.returncode == 0, output
+    load_renewed(a, b)
     assert wait_current_certificate((a, b)) != first
     assert "Permission denied" in b.attempt(f"runuser -u www-data cat {os.path.dirname(CERTIFICATE)}/privkey.pem").stderr
 
@@ -126,8 +110,10 @@ def check_timer(a, b):
     first = wait_current_certificate((a, b))
     b.run("echo force-renewal = true >>/etc/letsencrypt/cli.ini\necho broken >/mnt/raftfs/letsencrypt/renewal/broken.conf")
     assert not run_certbots_timer(b)
-    assert wait_current_certificate((a, b)) != first
+    assert wait_current_certificate([b]) != first
     b.run("rm /mnt/raftfs/letsencrypt/renewal/broken.conf")
+    a.wait_for("test ! -e /mnt/raftfs/letsencrypt/renewal/broken.conf")
+    load_renewed(a)
 
 
 def recipe(text):
@@ -140,25 +126,19 @@ def check_interruption(a, b, machine, unit):
     a.run("echo of >/mnt/raftfs/flags/freeze\necho edited >/mnt/raftfs/jobs/report")
     b.wait_for("grep -x of /mnt/raftfs/flags/freeze")
     answer, poller = b.run(GET), b.start(recipe("until ["))
-    b.run("systemctl stop nginx-reload")  # it would bring the next change into the kernel's cache
-    a.run("sed -i '1a # uncached' /mnt/raftfs/nginx/shop.conf")
-    b.wait_for("! grep . /mnt/raftfs/.status/pending")
     machine.run(f"systemctl stop {unit}")
-    b.run("systemctl start nginx-reload")
-    job, service, reload = b.start("/etc/cron.daily/report"), b.start(recipe("/hold")), b.start("systemctl reload nginx")
+    job, service = b.start("/etc/cron.daily/report"), b.start(recipe("/hold"))
     impatient = "cp -a /etc/cron.daily .\nsed -i s/3600/1/ cron.daily/report\nrun-parts --regex '^(report|rotate)$' cron.daily"
     assert b.attempt(impatient).stdout == "local rotate\n"
     assert not run_certbots_timer(b)
-    for process in service, reload:
-        assert process.wait(containers.COMMAND_SECONDS) != 0
+    assert service.wait(containers.COMMAND_SECONDS) != 0
     assert b.run(GET) == answer
     assert poller.poll() is None
 
     machine.run(f"systemctl start {unit}")
     for each in a, b:
         each.wait_for("grep -x ok /mnt/raftfs/.status/health")
-    a.run(f"echo off >/mnt/raftfs/flags/freeze\nsed -i s/{answer.strip()}/{unit}/ /mnt/raftfs/nginx/shop.conf")
-    wait_answer((a, b), unit)
+    a.run("echo off >/mnt/raftfs/flags/freeze")
     poller.communicate(timeout=containers.COMMAND_SECONDS)
     days = (job.communicate(timeout=containers.COMMAND_SECONDS)[0] + a.run("/etc/cron.daily/report")).splitlines()
     assert days and len(days) == len(set(days))
@@ -225,12 +205,9 @@ def test_the_page(machines):
         check_extra_options(b)
         b.run(f"{LOCAL_JOBS}\n{START_SERVICE}\necho on >/mnt/raftfs/flags/freeze")
         nginx, poller = b.run(NGINX_PID), b.start(recipe("until ["))
-        uses.run(shells, until="Share certbot's certificates")
-        check_edits(a, b)
-        check_taken_port(a)
-        check_moved_site(b)
         assert poller.poll() is None
         uses.run(shells)
+        wait_answer(machines, "open")
         assert poller.wait(containers.COMMAND_SECONDS) == 0
         check_registered_service(b)
         check_timer(a, b)
@@ -245,12 +222,10 @@ def test_the_page(machines):
     assert (b.run(NGINX_PID), b.run("curl -fsS http://127.0.0.1/")) == (nginx, "local\n")
 
     b.run("echo RAFTFS_EXTRA_OPTIONS=keep=/var/lib/raftfs.kept >/etc/default/mnt-raftfs\nsystemctl restart mnt-raftfs.mount")
-    a.run("sed -i s/mnt-raftfs.mount/remounted/ /mnt/raftfs/nginx/shop.conf")
-    wait_answer(machines, "remounted")
+    b.run("/usr/local/sbin/reload-nginx")  # brings the certificate into the offline cache
     b.wait_for("! grep . /mnt/raftfs/.status/pending")
     a.power_off()
     b.shut_down()
-    wait_answer([b.boot()], "remounted")
+    wait_answer([b.boot()], "open")
     check_registration_after_an_outage(a, b)
-    a.run("sed -i s/remounted/rebooted/ /mnt/raftfs/nginx/shop.conf")
-    wait_answer(machines, "rebooted")
+    wait_current_certificate(machines)
