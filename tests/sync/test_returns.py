@@ -310,7 +310,7 @@ def test_a_return_survives_a_fault_at_any_step(node, publish, start, library, tm
         subprocess.run(["cp", "-a", tmp_path / "saved", host.home], check=True)
         is_injected = "injected" in run(preload.add(library, {"SYNC_FAULT": fault, "SYNC_FAULT_AT": str(number)})).stderr
         if (host.files(), host.loaded()) != (before, limit):  # after a complete return, the next run repairs local changes
-            run()
+            run(preload.add(library, {}))
         assert (number, host.files(), host.loaded()) == (number, before, limit)
         assert (host.dir / "limit").stat().st_mtime_ns > displaced_ns, number
         if not is_injected:
