@@ -74,15 +74,23 @@ static int64_t next_second_ns(int64_t time_ns)
     return (time_ns / NS_PER_S + 1) * NS_PER_S;
 }
 
+/* Returns whether the file at `path` replaces a local change with the contents that it had before. */
+static bool is_repaired(const struct mirror *m, const char *path)
+{
+    const struct manifest_entry *old = manifest_find(&m->current, path), *e = manifest_find(&m->next, path);
+
+    return old && e && !old->is_intact && memcmp(old->sha256, e->sha256, sizeof e->sha256) == 0;
+}
+
 /*
  * Returns the earliest time for a changed file that has the time own_ns. If it replaces nothing, live_ns is 0. A file that returns can then
  * follow one that an earlier version has deleted, and that one was older than the manifest.
  */
-static int64_t find_earliest_ns(const struct retime *r, int64_t own_ns, int64_t live_ns)
+static int64_t find_earliest_ns(const struct retime *r, bool is_returning, int64_t own_ns, int64_t live_ns)
 {
     int64_t replaced_ns;
 
-    if (!r->is_return)
+    if (!is_returning)
         return r->earliest_ns;
     replaced_ns = live_ns ? live_ns : mirror_get_time_ns(r->mirror, MIRROR_MANIFEST);
     if (replaced_ns < r->earliest_ns || replaced_ns > own_ns + TICK_MAX_NS)
@@ -181,7 +189,8 @@ static void retime_file(struct retime *r, struct found *incoming, const struct f
         if (!needs_live_time(incoming, live_ns) || !set_time(incoming, live_ns))
             return;
     } else if (set_current_time(incoming)) {
-        wait_for_time(r, incoming, find_earliest_ns(r, get_time_ns(incoming), live_ns));
+        bool is_returning = r->is_return || (live_ns && is_repaired(r->mirror, buf_text(&r->path)));
+        wait_for_time(r, incoming, find_earliest_ns(r, is_returning, get_time_ns(incoming), live_ns));
         break_tie(incoming, live_ns);
     } else {
         warn_of_old_time(r);
@@ -275,12 +284,12 @@ static bool has_right_time(const struct retime *r, const struct manifest_entry *
     int64_t own_ns = e->identity.mtime_ns;
 
     if (!old)
-        return !e->found.mode && own_ns >= find_earliest_ns(r, own_ns, 0);
+        return !e->found.mode && own_ns >= find_earliest_ns(r, r->is_return, own_ns, 0);
     if (!old->is_intact)
         return false;
     if (memcmp(old->sha256, e->sha256, sizeof e->sha256) == 0 && old->mode == e->mode)
         return true;
-    return own_ns > old->identity.mtime_ns && own_ns >= find_earliest_ns(r, own_ns, old->identity.mtime_ns);
+    return own_ns > old->identity.mtime_ns && own_ns >= find_earliest_ns(r, r->is_return, own_ns, old->identity.mtime_ns);
 }
 
 void retime_build(struct mirror *m)

@@ -12,8 +12,9 @@
  * only logged, because it must not prevent a return.
  *
  * Many programs compare whole seconds. So a file that returns waits for a later second than that of the live one, and the files of the next
- * change wait for a later second than that of the return. No other file waits. The earliest time for the next change is stored as the
- * modification time of MIRROR_SCRUBBED. That needs no free space, and outlasts a restart and the removal of a first version.
+ * change wait for a later second than that of the return. A repaired file waits for a later second than that of the local change. No other
+ * file waits. The earliest time for the next change is stored as the modification time of MIRROR_SCRUBBED. That needs no free space, and
+ * outlasts a restart and the removal of a first version.
  */
 #ifndef CTL_SYNC_SWITCH_RETIME_H
 #define CTL_SYNC_SWITCH_RETIME_H
