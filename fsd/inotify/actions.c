@@ -8,7 +8,7 @@
 struct reporter {
     void (*report)(void *arg, const struct file_action *a);
     void *arg;
-    struct slice moved; /* the directory that is renamed; only those below it are reported, as is_moved. Otherwise empty. */
+    struct slice moved;   /* the directory that is renamed; only those below it are reported, as is_moved. Otherwise empty. */
     struct slice arrived; /* the directory that is reported as is_arrival, and not as removed. Otherwise empty. */
 };
 

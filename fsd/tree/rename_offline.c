@@ -14,7 +14,7 @@
 #include "fsd/offline/offline_cache.h"
 #include "fsd/tree/rename.h"
 
-#define WAIT_NS_MAX (5 * NS_PER_S) /* the kernel has locked both directories meanwhile */
+#define WAIT_NS_MAX (5 * NS_PER_S)     /* the kernel has locked both directories meanwhile */
 #define SMALL_BYTES (64u << 10)        /* the rename waits for this much on any link */
 #define BRIEF_WAIT_NS (50 * NS_PER_MS) /* and for more during this time, besides two round trips */
 #define POLL_NS (10 * NS_PER_MS)       /* the watch reports only whole responses, which can be megabytes */

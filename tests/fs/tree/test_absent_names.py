@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# ruff: noqa: F811
 """Linux 6.19 to 7.1 ignore the invalidation of an absent name, so raftfs caches such names there. The stage kernels runs this on 7.0."""
 
 import errno
