@@ -192,6 +192,15 @@ def failed_wait(store, *options):
     return re.sub(r"(?m)^waiting: .*\n", "", done.stderr)
 
 
+@pytest.mark.parametrize(
+    ("option", "way"),
+    [("--wait", "or omit --wait"), ("--waves=1", "without --waves"), ("--check-only", "or start raftctl sync /apq DIR")],
+)
+def test_the_advice_for_a_mistyped_path_fits_the_option(node, tmp_path, option, way):
+    message = raftctl.refusal(node, "publish", fill(tmp_path / "source", {"limit": "1"}), "/apq", option)
+    assert message.startswith("no running host syncs /apq") and "check PATH" in message and message.endswith(way), message
+
+
 def test_hosts_report_what_they_apply_and_reject(node, publish, start):
     assert "no running host syncs /app" in raftctl.refusal(node, "rollout", "/app", "--wait")
     strict, lax = start(node, "strict", CHECK, COUNT_RELOADS), start(node, "lax")

@@ -165,15 +165,22 @@ static enum status fail_with_parent_hosts(const struct rollout *r, struct slice 
 
 static enum status fail_without_hosts(const struct rollout *r, struct error *ret_error)
 {
-    CLEANUP(buf_fini) struct buf path = {0};
+    enum rollout_mode mode = r->options->mode;
+    CLEANUP(buf_fini) struct buf path = {0}, text = {0};
 
     if (r->roster.hidden_hosts.len)
         return fail_with_parent_hosts(r, r->roster.hidden_hosts, ret_error);
     escape_shell_word(prefix_without_slash(r->prefix), &path);
-    return error_set(ret_error, ST_NOT_FOUND,
-                     "no running host syncs %s%s, so there is nothing to wait for; start raftctl sync %s DIR, or omit --wait%s",
-                     r->roster.count && r->roster.publication ? "the changed files of " : "", buf_text(&path), buf_text(&path),
-                     r->roster.may_hide_hosts ? " if no host syncs a parent directory either, whose reports this user may not read" : "");
+    buf_printf(&text, "no running host syncs %s%s, so there is nothing to wait for; check PATH, %sstart raftctl sync %s DIR",
+               r->roster.count && r->roster.publication ? "the changed files of " : "", buf_text(&path), mode == ROLLOUT_WAIT ? "" : "or ",
+               buf_text(&path));
+    if (mode == ROLLOUT_WAIT)
+        buf_append_text(&text, ", or omit --wait");
+    if (mode == ROLLOUT_WAVES)
+        buf_append_text(&text, "; publish only the first version of a new directory without --waves");
+    if (mode != ROLLOUT_CHECK && r->roster.may_hide_hosts)
+        buf_append_text(&text, " if no host syncs a parent directory either, whose reports this user may not read");
+    return error_set(ret_error, ST_NOT_FOUND, "%s", buf_text(&text));
 }
 
 /* It is no failure if running hosts sync the directory, and the change concerns none of them. */
