@@ -127,6 +127,16 @@ def test_a_host_that_rejects_every_revision_for_an_added_file_is_not_named(node,
     assert said(node, "publish", fill(tmp_path / "old", OLD), "/app", "--dry-run") == ""
 
 
+@pytest.mark.parametrize("is_forced", [False, True], ids=["rejects", "replaces"])
+def test_an_added_file_is_named_only_if_the_host_replaces_it(node, publish, host, edit, tmp_path, is_forced):
+    publish(OLD)
+    a = host("a", *["--force"] * is_forced)
+    edit(a.dir / "extra")
+    message = raftctl.remarks(node, "publish", fill(tmp_path / "new", NEW), "/app")
+    wait_states(node, {"a": "applied" if is_forced else "rejected"})
+    assert (OVERWRITES in message, "extra" in texts(a.dir)) == (is_forced, not is_forced), message
+
+
 def test_an_undo_names_the_hotfix_too(node, publish, host, edit):
     publish(OLD)
     publish(NEW)

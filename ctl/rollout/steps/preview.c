@@ -5,11 +5,11 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "ctl/rollout/hosts/report.h"
 #include "ctl/rollout/steps/messages.h"
 
 #define HOSTS_NAMED_MAX 20
-/* Parts of a report's error, as sync writes them. */
-#define MODIFIED_TEXT "modified on the host: "
+/* A part of a report's error, as sync writes it. */
 #define ADDED_FILE_TEXT " was not created by raftctl sync; move it away, pass --in-place"
 
 void preview_fini(struct preview *v)
@@ -23,13 +23,19 @@ static const uint8_t *find_text(struct slice s, const char *text)
     return s.len ? memmem(s.data, s.len, text, strlen(text)) : NULL;
 }
 
+/* Such a host rejects every revision. */
+static bool rejects_added_file(const struct report *r)
+{
+    return find_text(r->error, ADDED_FILE_TEXT) || find_text(r->error, REPORT_WILL_REJECT_TEXT);
+}
+
 /* Returns the list of the changed files that an update would overwrite, or nothing. A host that rejects a tree appends it to that error. */
 static struct slice find_local_changes(const struct report *r)
 {
-    const char *lead = r->is_modified ? MODIFIED_TEXT : "; " MODIFIED_TEXT;
+    const char *lead = r->is_modified ? REPORT_MODIFIED_TEXT : "; " REPORT_MODIFIED_TEXT;
     const uint8_t *found = find_text(r->error, lead);
 
-    if (!found || find_text(r->error, ADDED_FILE_TEXT)) /* that host rejects every revision */
+    if (!found || rejects_added_file(r))
         return slice_of(NULL, 0);
     return slice_behind(r->error, (size_t)(found - r->error.data) + strlen(lead));
 }

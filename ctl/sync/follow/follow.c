@@ -249,7 +249,9 @@ static enum status write_report(struct follower *f, struct error *ret_error)
     if (is_rejected)
         buf_append_text(&error, u->rejection.text);
     if (is_modified)
-        buf_printf(&error, "%smodified on the host: %s", is_rejected ? "; " : "", buf_text(&f->monitor.paths));
+        buf_printf(&error, "%s" REPORT_MODIFIED_TEXT "%s", is_rejected ? "; " : "", buf_text(&f->monitor.paths));
+    if (r.is_modified && mirror_is_obstructed(m))
+        buf_append_text(&error, REPORT_WILL_REJECT_TEXT);
     r.dir = buf_slice(&dir);
     r.error = buf_slice(&error);
     r.file = slice_behind(m->options.prefix, update_prefix(f->updater).len);

@@ -82,7 +82,9 @@ enum status mirror_check_exchange(struct mirror *m, struct error *ret_error) MUS
 
 /* Compares DIR with the current version. The caller sets up and frees `s`. */
 enum status mirror_compare(struct mirror *m, struct scan *s, struct error *ret_error) MUST_CHECK;
-/* Calls mirror_compare, and fails if an exchange would replace foreign entries without --force. */
+/* Returns whether, as of the last comparison, an exchange would replace foreign entries without --force. */
+bool mirror_is_obstructed(const struct mirror *m);
+/* Calls mirror_compare, and fails if DIR is obstructed. */
 enum status mirror_scan(struct mirror *m, struct error *ret_error) MUST_CHECK;
 /* Returns whether another sync has a file in DIR that `plan` would add. If so, appends its path, that sync's PATH, and its manifest. */
 bool mirror_find_claim(struct mirror *m, const struct manifest *plan, struct buf *ret_path, struct buf *ret_prefix,

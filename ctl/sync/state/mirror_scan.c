@@ -29,12 +29,17 @@ enum status mirror_compare(struct mirror *m, struct scan *s, struct error *ret_e
     return error_set(ret_error, ST_IO, "cannot list %s: %s", mirror_dir(m), strerror(errno));
 }
 
+bool mirror_is_obstructed(const struct mirror *m)
+{
+    return m->has_foreign && m->layout == LAYOUT_EXCHANGE && !m->options.is_forced;
+}
+
 enum status mirror_scan(struct mirror *m, struct error *ret_error)
 {
     CLEANUP(scan_fini) struct scan s = {0};
 
     RETURN_IF_ERROR(mirror_compare(m, &s, ret_error));
-    if (s.foreign_count && m->layout == LAYOUT_EXCHANGE && !m->options.is_forced)
+    if (mirror_is_obstructed(m))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "%s/%.300s was not created by raftctl sync; move it away, pass --in-place to leave it there, or pass --force to "
                          "replace the contents of the directory",
