@@ -394,6 +394,24 @@ bool last_save_advise(struct client *c, struct slice key, struct buf *out)
     return is_found;
 }
 
+bool last_save_find_target(struct client *c, struct slice key, int64_t rev, struct buf *out)
+{
+    CLEANUP(search_fini) struct search s = {.key = key, .last.rev = rev};
+    struct slice scope = c->scope;
+    struct error ignored;
+    bool is_found;
+
+    store_view_init(&s.view, c);
+    note_history_init(&s.notes);
+    c->deadline_ns = clock_monotonic_ns() + last_save_timeout_ns(c->conf);
+    is_found = !slice_ends_with_slash(key) && find_last_change(&s, &ignored) == ST_OK && !slice_equal(s.key, key);
+    c->deadline_ns = 0;
+    c->scope = scope;
+    if (is_found)
+        key_to_shell_path(s.key, out);
+    return is_found;
+}
+
 void last_save_advise_generally(const char *path, struct buf *out)
 {
     buf_append_text(out, "to take a save back, find the last revision before all of its lines in raftctl log, and run ");

@@ -19,6 +19,11 @@ int64_t last_save_timeout_ns(const struct client_conf *conf);
  * Returns false, and appends nothing, if the last save is unknown too, as for a directory. Blocks for at most last_save_timeout_ns.
  */
 bool last_save_advise(struct client *c, struct slice key, struct buf *out);
+/*
+ * If symbolic links lead from the key to another one that was saved or deleted after `rev`, appends that as a word of a command, and
+ * returns true. Blocks for at most last_save_timeout_ns.
+ */
+bool last_save_find_target(struct client *c, struct slice key, int64_t rev, struct buf *out);
 /* Appends advice that needs no store. `path` is a word of a command. */
 void last_save_advise_generally(const char *path, struct buf *out);
 

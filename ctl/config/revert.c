@@ -337,6 +337,20 @@ static enum status warn_of_waves(struct reverter *r, struct slice prefix, struct
     return ST_OK;
 }
 
+/* A save through a symbolic link leaves the link as it is, so "nothing to change" would hide that save. */
+static void warn_of_link(struct reverter *r)
+{
+    CLEANUP(buf_fini) struct buf path = {0};
+
+    if (!r->q->is_to || r->q->edits || !last_save_find_target(r->client, r->q->key, r->q->rev, &path))
+        return;
+    fflush(stdout);
+    fprintf(stderr,
+            "raftctl: warning: revert does not follow symbolic links, and the target was changed after that revision; to revert it, run "
+            "raftctl revert --to %" PRId64 " %s\n",
+            r->q->rev, buf_text(&path));
+}
+
 /* The files are as wanted, but the records may still name another publication as the live one. */
 static enum status conclude_unchanged(struct reverter *r, const struct undo *u, int64_t rev, struct error *ret_error)
 {
@@ -353,6 +367,7 @@ static enum status conclude_unchanged(struct reverter *r, const struct undo *u, 
     if (!r->q->is_dry_run)
         printf("revision %" PRId64 ": nothing to change\n", rev);
     explain(r->q);
+    warn_of_link(r);
     RETURN_IF_ERROR(stop_rollbacks(r, u, ret_error));
     RETURN_IF_ERROR(warn_of_waves(r, u->top, ret_error));
     return r->q->waits && !r->q->is_dry_run ? wait_unchanged(r, u, ret_error) : ST_OK;

@@ -104,6 +104,19 @@ def test_the_command_takes_back_a_save_through_a_link(node, write, links, value)
     assert follow(node, "/web/on/shop") == b"good" and raftctl.run(node, "get", "/web/on/shop") == "good"
 
 
+@pytest.mark.parametrize("links", [{"/web/on/shop": "../../app/my $file"}, {"/web/on": "../app", "/app/shop": "my $file"}])
+def test_a_revert_of_a_link_names_the_target_that_it_has_left_changed(node, write, links):
+    write(0, b"good")
+    for path, target in links.items():
+        link(node, path, target)
+    words = "revert", "--to", str(kv.put(node, b"/other", b"1"))
+    assert raftctl.remarks(node, *words, "/web/on/shop") == ""
+    write(3, b"bad")
+    assert raftctl.remarks(node, *words, "/other") == raftctl.remarks(node, *words, "/web") == ""
+    raftctl.run(node, *shlex.split(raftctl.remarks(node, *words, "/web/on/shop").partition("run raftctl ")[2]))
+    assert raftctl.run(node, "get", "/web/on/shop") == "good"
+
+
 def test_the_command_takes_back_a_link_that_was_saved_after_its_target(node, write, clock):
     write(0, b"older")
     write(3, b"good")
