@@ -192,7 +192,7 @@ void publish_check_top_mode(struct publish_checks *k, const struct listing *curr
     key_to_path(prefix_without_slash(t->prefix), &path);
     escape_shell_word(slice_of_text(k->source), &source);
     fprintf(stderr,
-            "raftctl: warning: publishing changes the mode of %s from %04o to %04o, which can lock a service out; to keep its access, run "
-            "chmod %o -- %s , and publish again\n",
+            "raftctl: warning: publishing changes the mode of %s from %04o to %04o, which can lock a service out; if this is the right "
+            "source, run chmod %o -- %s , and publish again\n",
             buf_text(&path), old_mode & ALLPERMS, new_mode & ALLPERMS, (new_mode | lost) & ALLPERMS, buf_text(&source));
 }

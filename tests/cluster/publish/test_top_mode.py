@@ -31,6 +31,11 @@ def test_the_warning_has_a_remedy_that_works(node, tmp_path):
     assert warnings(node, source, None) == "" and re.search(r"^dir\w* +0755 .* app", raftctl.run(node, "ls", "/"), re.M)
 
 
+def test_the_remedy_is_not_for_a_private_directory_that_was_published_by_mistake(node, tmp_path):
+    warnings(node, fill(tmp_path / "web", {"limit": "1"}), 0o755)
+    assert "; if this is the right source, run chmod " in warnings(node, fill(tmp_path / "home", {"secret": "1"}), 0o700, "--dry-run")
+
+
 @pytest.mark.parametrize(
     ("old", "new", "rules", "remedy"),
     [
