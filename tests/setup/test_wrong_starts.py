@@ -59,6 +59,17 @@ def test_a_join_with_the_right_address_follows_one_with_a_wrong_address(pair, ro
 
 
 @pytest.mark.full
+def test_a_join_says_that_it_waits_for_a_renewal(pair):
+    """After a failed join, the services hold that lock while they try to reach the cluster."""
+    a, b = pair
+    b.run("mkdir -p /etc/raftfs\nexec 7>/etc/raftfs/.certificates.lock\nflock 7")
+    b.run(f"(exec 7>&-; {join('10.0.0.2')}) >said 2>&1 &")
+    wait_for(b, "grep 'waiting for a renewal' said")
+    b.run("exec 7>&-\nwait $!")
+    assert voters(a) == ["a", "b"]
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("way", ["move", "replace"])
 def test_the_way_on_after_a_move_of_an_unfinished_member(pair, way):
     a, b = pair

@@ -189,6 +189,6 @@ enum status enroll(const Raftfs__Invitation *invitation, const struct host *host
 
     e.role = (enum machine_role)invitation->role;
     arena_init(&e.arena);
-    RETURN_IF_ERROR(credentials_lock(&lock, ret_error));
+    RETURN_IF_ERROR(credentials_lock_aloud(&lock, ret_error));
     return *invitation->certificate ? redeem(&e, ret_error) : install_contained_keys(&e, ret_error);
 }

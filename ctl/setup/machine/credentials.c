@@ -95,6 +95,11 @@ enum status credentials_lock(int *ret_fd, struct error *ret_error)
     return machine_wait_for_lock(LOCK_FILE, ret_fd, ret_error);
 }
 
+enum status credentials_lock_aloud(int *ret_fd, struct error *ret_error)
+{
+    return machine_wait_for_lock_aloud(LOCK_FILE, "waiting for a renewal of this machine's certificates to end", ret_fd, ret_error);
+}
+
 /* raftd reads the removed keys from the store, and they would only make invitations larger. */
 static enum status update_bundle(const char *path, const Raftfs__SignerResponse *response, bool *has_changed, struct error *ret_error)
 {

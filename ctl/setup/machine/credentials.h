@@ -37,6 +37,8 @@ bool credentials_has_key(const struct credentials *c, const char *id);
 
 /* Waits until no other process changes the files. Closing *ret_fd releases the lock. Hold it for the functions below. */
 enum status credentials_lock(int *ret_fd, struct error *ret_error) MUST_CHECK;
+/* Works as credentials_lock, but reports a long wait. A service that cannot reach the cluster holds the lock until its timeout. */
+enum status credentials_lock_aloud(int *ret_fd, struct error *ret_error) MUST_CHECK;
 /* Installs what a signer has granted. Sets *has_changed if it changes a file; `c` is outdated then. Safe to repeat after a crash. */
 enum status credentials_install(const struct credentials *c, const Raftfs__SignerResponse *response, bool *has_changed,
                                 struct error *ret_error) MUST_CHECK;

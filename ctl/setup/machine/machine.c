@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <poll.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,6 +20,8 @@
 #include "ctl/setup/machine/manager.h"
 
 #define ACCOUNT "raftd"
+#define LOCK_SILENCE_MS 2000
+#define LOCK_POLL_MS 10
 
 enum status machine_sync_dir(const char *path, struct error *ret_error)
 {
@@ -71,6 +74,19 @@ static enum status lock_file(const char *path, int how, int *ret_fd, struct erro
 enum status machine_wait_for_lock(const char *path, int *ret_fd, struct error *ret_error)
 {
     return lock_file(path, LOCK_EX, ret_fd, ret_error);
+}
+
+enum status machine_wait_for_lock_aloud(const char *path, const char *waiting_text, int *ret_fd, struct error *ret_error)
+{
+    for (unsigned waited_ms = 0; waited_ms < LOCK_SILENCE_MS; waited_ms += LOCK_POLL_MS) {
+        enum status st = lock_file(path, LOCK_EX | LOCK_NB, ret_fd, ret_error);
+
+        if (st != ST_BUSY)
+            return st;
+        poll(NULL, 0, LOCK_POLL_MS);
+    }
+    fprintf(stderr, "%s\n", waiting_text);
+    return machine_wait_for_lock(path, ret_fd, ret_error);
 }
 
 enum status machine_try_lock(const char *path, const char *busy_text, struct error *ret_error)

@@ -37,6 +37,8 @@ enum status machine_lock(const char *unit, struct error *ret_error) MUST_CHECK;
 enum status machine_try_lock(const char *path, const char *busy_text, struct error *ret_error) MUST_CHECK;
 /* Locks a file, and creates it if necessary. Closing *ret_fd releases the lock. */
 enum status machine_wait_for_lock(const char *path, int *ret_fd, struct error *ret_error) MUST_CHECK;
+/* Works as machine_wait_for_lock, but prints waiting_text on standard error after 2 seconds. */
+enum status machine_wait_for_lock_aloud(const char *path, const char *waiting_text, int *ret_fd, struct error *ret_error) MUST_CHECK;
 /* Looks up the system user raftd. */
 enum status machine_find_account(uid_t *ret_uid, gid_t *ret_gid, struct error *ret_error) MUST_CHECK;
 
