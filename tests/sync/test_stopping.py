@@ -48,6 +48,14 @@ def test_a_command_that_ignores_sigterm_is_killed(node, publish, start, watch, c
     wait_until("the command has ended", has_ended)
 
 
+def test_a_command_that_times_out_ends_with_its_own_session(node, publish, start, watch, clock):
+    """su -c starts such a session. A restart of the service would not end it either."""
+    publish({"limit": "1"})
+    host = start(node, "a", "--reload=test -e pid || setsid -w sh -c 'echo $$ >pid; exec sleep 1d'; true", "--exec-timeout=1h", clock=clock)
+    has_ended = watch(host.home / "pid")
+    wait_until("the command has ended", lambda: clock.advance(3600) or has_ended())
+
+
 def test_a_daemon_of_a_finished_reload_outlives_a_running_health_command(node, publish, start, watch):
     publish({"limit": "1"})
     health = "--health=test ! -e hang || { echo $$ >health; exec sleep 1d; }"

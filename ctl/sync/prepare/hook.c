@@ -236,7 +236,7 @@ static bool wait_for_exit(const struct hook *h, const struct loop_yield *yield, 
             break;
         if (is_in_time && clock_monotonic_ns() > deadline_ns) {
             is_in_time = false;
-            kill(-pid, SIGKILL);
+            process_tree_kill(pid);
         }
         if (!ended)
             sigtimedwait(&child, NULL, &(struct timespec){.tv_nsec = LOOP_YIELD_NS});

@@ -87,15 +87,29 @@ static bool has_own_proc(void)
     return readlink("/proc/self", shown, sizeof shown - 1) > 0 && strcmp(own, shown) == 0;
 }
 
+static void add_descendants(struct tree *t)
+{
+    if (!has_own_proc())
+        return;
+    for (size_t i = 0; i < t->count; i++)
+        add_children(t, t->pids[i]);
+}
+
+void process_tree_kill(pid_t leader)
+{
+    struct tree t = {.pids = {leader}, .count = 1};
+
+    add_descendants(&t);
+    signal_groups(&t, SIGKILL);
+}
+
 void process_tree_end(pid_t leader)
 {
     int64_t deadline_ns = clock_monotonic_ns() + GRACE_NS;
     struct tree t = {.pids = {leader}, .count = 1};
-    bool can_list = has_own_proc();
 
     prctl(PR_SET_CHILD_SUBREAPER, 1); /* an orphan stays in its group until it is reaped, which a container's first process may never do */
-    for (size_t i = 0; can_list && i < t.count; i++)
-        add_children(&t, t.pids[i]);
+    add_descendants(&t);
     signal_groups(&t, SIGTERM);
     while (clock_monotonic_ns() < deadline_ns) {
         reap_children();

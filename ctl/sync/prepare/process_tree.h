@@ -13,5 +13,7 @@
  * are empty, and kills them after 10 seconds. It reaps all children that have ended. Safe in a signal handler.
  */
 void process_tree_end(pid_t leader);
+/* Sends SIGKILL to the same groups. It neither waits nor reaps. */
+void process_tree_kill(pid_t leader);
 
 #endif
