@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/cache/cached_name.h"
 
+#include "common/cleanup.h"
+#include "common/planted.h"
 #include "fsd/cache/readahead.h"
 #include "fsd/client/store.h"
 
@@ -58,4 +60,26 @@ struct ino *cached_name_find(struct fs *fs, struct slice key, struct slice prefi
     if (dir && !dir->known && dir->attributes_known)
         dir->known = has_known_file(fs, prefix);
     return if_known(dir && dir->known ? dir : find_file(fs, key));
+}
+
+/* The directory may have been renamed since, so only the last component of the key still holds. */
+static void invalidate_absent(void *arg, uint64_t dir_id, struct slice key)
+{
+    struct fs *fs = arg;
+    struct ino *dir = ino_by_id(&fs->table, dir_id);
+    CLEANUP(buf_fini) struct buf name = {0};
+    struct slice component;
+
+    if (!dir)
+        return;
+    component = slice_behind(key, slice_ends_with_slash(key) ? key.len : ns_parent(key, buf_slice(&fs->root)).len);
+    ns_name_of(component, fs_is_top(fs, dir), &name);
+    tell_name(&fs->teller, dir, buf_slice(&name), false);
+}
+
+void cached_name_drop_absent(struct fs *fs)
+{
+    if (!fs->keeps_absent && !PLANTED(gap_keeps_absent_names))
+        absent_names_visit(&fs->table.absent, loop_now_ns(fs->loop), invalidate_absent, fs);
+    absent_names_clear(&fs->table.absent);
 }

@@ -15,5 +15,7 @@ struct ino *cached_name_find_directory(struct fs *fs, struct slice prefix);
  * inode, so call it only during an outage.
  */
 struct ino *cached_name_find(struct fs *fs, struct slice key, struct slice prefix);
+/* Drops the names that raftfs or the kernel has cached as absent. */
+void cached_name_drop_absent(struct fs *fs);
 
 #endif

@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/planted.h"
 #include "fsd/cache/attr_state.h"
+#include "fsd/cache/cached_name.h"
 #include "fsd/cache/growth.h"
 #include "fsd/cache/torn.h"
 #include "fsd/client/revclock.h"
@@ -774,7 +775,7 @@ void state_drop_all(struct fs *fs)
 {
     struct ino *i, *next;
 
-    absent_names_clear(&fs->table.absent);
+    cached_name_drop_absent(fs);
     HASH_ITER (by_id, fs->table.ids, i, next) {
         if (!(i->view->local || i->view->rev) || i->retired)
             continue;

@@ -7,6 +7,8 @@
 
 #include "common/mem.h"
 
+#define KERNEL_DELAY_NS (NS_PER_S / 2) /* the kernel's timeout starts when the caller has woken up */
+
 struct absent_name {
     UT_hash_handle hh;
     uint64_t dir_id;
@@ -31,7 +33,7 @@ static void erase(struct absent_names *t, struct absent_name *e)
 
 static bool is_oldest_due(const struct absent_names *t, int64_t now_ns)
 {
-    return t->entries && (t->entries->until_ns <= now_ns || t->bytes > ABSENT_NAMES_BYTES_MAX);
+    return t->entries && (t->entries->until_ns + KERNEL_DELAY_NS <= now_ns || t->bytes > ABSENT_NAMES_BYTES_MAX);
 }
 
 void absent_names_add(struct absent_names *t, uint64_t dir_id, struct slice key, int64_t rev, int64_t now_ns)
@@ -62,6 +64,13 @@ void absent_names_remove(struct absent_names *t, struct slice key)
 
     if (e)
         erase(t, e);
+}
+
+void absent_names_visit(const struct absent_names *t, int64_t now_ns, absent_name_fn visit_fn, void *arg)
+{
+    for (const struct absent_name *e = t->entries; e; e = e->hh.next)
+        if (now_ns < e->until_ns + KERNEL_DELAY_NS)
+            visit_fn(arg, e->dir_id, slice_of(e->key, e->hh.keylen));
 }
 
 void absent_names_clear(struct absent_names *t)

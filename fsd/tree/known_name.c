@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/tree/known_name.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
+#include "fsd/cache/listed_inodes.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/store.h"
 #include "fsd/client/watch.h"
@@ -54,14 +56,14 @@ bool known_name_keeps_absent(const struct fs *fs, const struct ino *dir)
 
 void known_name_remember_absent(struct op *op)
 {
-    if (buf_len(&op->key) && known_name_keeps_absent(op->fs, op->parent))
+    if (buf_len(&op->key) && op->parent->view == VIEW_PLAIN)
         absent_names_add(&op->fs->table.absent, op->parent->id, buf_slice(&op->key), op->rev, loop_now_ns(op->fs->loop));
 }
 
 bool known_name_recall_absent(struct op *op)
 {
     const struct fs *fs = op->fs;
-    int64_t rev = absent_names_find(&fs->table.absent, op->parent->id, buf_slice(&op->key), loop_now_ns(fs->loop));
+    int64_t rev = fs->keeps_absent ? absent_names_find(&fs->table.absent, op->parent->id, buf_slice(&op->key), loop_now_ns(fs->loop)) : 0;
 
     if (!rev || !heard_allows(&fs->store->heard, buf_slice(&op->key), rev))
         return false;
@@ -71,9 +73,24 @@ bool known_name_recall_absent(struct op *op)
     return true;
 }
 
+/* A response has the keys of its files, but on etcd not that of a directory without a marker. */
+void known_name_note_listing(struct op *op)
+{
+    const struct listing *l = op->listing.list;
+    CLEANUP(buf_fini) struct buf key = {0};
+
+    for (size_t n = 0; op->fs->keeps_absent && n < l->count; n++) {
+        if (!l->children[n].dir)
+            continue;
+        listed_key(op->parent, l, &l->children[n], &key);
+        absent_names_remove(&op->fs->table.absent, slice_of(buf_slice(&key).data, buf_len(&key) - 1));
+    }
+}
+
 void known_name_forget_absent(struct op *op)
 {
-    absent_names_remove(&op->fs->table.absent, buf_slice(&op->key));
+    if (op->fs->keeps_absent) /* otherwise the kernel may still have it */
+        absent_names_remove(&op->fs->table.absent, buf_slice(&op->key));
 }
 
 /* The kernel repeats a system call only once, so its lookups must not give an outdated inode again. */

@@ -29,10 +29,12 @@ void known_name_note_absent(struct op *op);
 bool known_name_is_absent(struct op *op);
 /* Returns whether raftfs, and not the kernel, caches the absent names of this directory. */
 bool known_name_keeps_absent(const struct fs *fs, const struct ino *dir);
-/* Caches that the name is absent at op->rev. */
+/* Records that raftfs or the kernel caches the name as absent at op->rev. */
 void known_name_remember_absent(struct op *op);
 /* Returns whether the name is cached as absent, and neither an event nor a response has shown it since. Then it sets op->rev. */
 bool known_name_recall_absent(struct op *op);
+/* Drops the cached absence of the directories in op's listing. */
+void known_name_note_listing(struct op *op);
 /* Drops the cached absence before a call changes the name. If that call finds the name taken, the next lookup must find it too. */
 void known_name_forget_absent(struct op *op);
 /* Returns whether the name has a cached file that this mount has created without O_EXCL, or renamed there. Then it sets op->ino. */

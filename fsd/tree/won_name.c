@@ -4,10 +4,10 @@
 #include "common/clock.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/watch.h"
+#include "fsd/offline/offline_reads.h"
 
 #define WATCH_WAIT_NS_MAX NS_PER_S
 
-/* The kernel may remember the absence of a name for some seconds all the same. */
 static void drop_caches(struct fs *fs, int64_t rev)
 {
     heard_note_all(&fs->store->heard, rev);

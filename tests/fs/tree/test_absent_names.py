@@ -2,6 +2,7 @@
 # ruff: noqa: F811
 """Linux 6.19 to 7.1 ignore the invalidation of an absent name, so raftfs caches such names there. The stage kernels runs this on 7.0."""
 
+import contextlib
 import errno
 import fcntl
 import os
@@ -11,8 +12,8 @@ import kv
 import preload
 import pytest
 from call_counts import counting
-from conftest import read, refusal, sh, wait_until, write
-from late_events import compact, keys, other, proxy  # noqa: F401
+from conftest import Keys, read, refusal, sh, wait_until, write
+from late_events import Proxy, compact, keys, other, proxy  # noqa: F401
 from timers import catch_up
 
 ABSENT_SECONDS = 5
@@ -138,3 +139,14 @@ def test_a_name_stays_absent_when_an_outage_begins(mount, proxy, clock):
         proxy.cut()
         assert refusal(lambda: os.stat(mount.at("f"))) == errno.ENOENT
     proxy.is_refusing = False
+
+
+def test_a_directory_that_a_listing_has_shown_is_found_before_its_event(store, mount_as, prefix):
+    """etcd lists a directory without a marker by its first key."""
+    with Proxy(store.leader().client_port) as link, contextlib.closing(Keys(store.leader(), prefix.encode())) as stored:
+        mount = mount_as("7.0.13", None, source=link.url)
+        mount.wait_idle()
+        assert not os.path.exists(mount.at("d"))
+        with link.without_watch():
+            stored.put(b"d/f", b"x")
+            assert os.listdir(mount.linearizable()) == ["d"] and os.path.isdir(mount.at("d"))
