@@ -525,8 +525,8 @@ static void note_commit(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv
 
     if (i->mod_rev > kv->mod_revision)
         return;
-    if (f) /* the commit may have found newer attributes than the watch has brought */
-        torn_await_attributes(i, f->attributes_rev);
+    if (f) /* the commit may have found newer attributes than the watch has brought, or their deletion */
+        torn_await_attributes(i, !f->attributes_rev && i->attributes.rev ? kv->mod_revision : f->attributes_rev);
     if (attr_was_link(i, kv) || is_recreated(i, kv)) {
         take_off(fs, i);
         expire_name(fs, ino_key(i), true);
@@ -670,6 +670,8 @@ static void on_put(struct fs *fs, struct ino *i, const Mvccpb__Event *e, bool re
         attr_on_known_event(fs, i, kv->mod_revision); /* ours, or read already */
     } else if (!i->create_rev && kv_is_empty_marker(kv)) {
         return; /* no file, so a pending %empty stays pending */
+    } else if (file_is_pending(i->file) && i->file->coming && !PLANTED(own_creation_loses_mode)) {
+        return; /* the response to its commit tells whose key this is, and the inode keeps the mode that it was created with */
     } else if (is_recreated(i, kv)) {
         take_off(fs, i);
     } else if (replaced || attr_was_link(i, kv)) {

@@ -3,6 +3,7 @@
 
 import contextlib
 import os
+import threading
 
 import gateway
 import h2c
@@ -36,6 +37,27 @@ class Proxy(gateway.Gateway):
             self.cut()
             wait_until("the mount has reconnected", lambda: any(call.endswith("Watch/Watch") for call in self.calls))
             yield
+
+
+class LateResponse(gateway.Gateway):
+    """Holds the response to the request that contains "late", and those to later requests, until `is_released` is set."""
+
+    def __init__(self, server_port):
+        self.is_released, self._stream = threading.Event(), None
+        super().__init__(server_port)
+
+    def _frames(self, sock):
+        is_response, held = sock.getpeername()[1] == self.server_port, []
+        for head, payload in super()._frames(sock):
+            if not is_response and b"late" in payload:
+                self._stream = head[5:]
+            is_held = is_response and self._stream and head[5:] >= self._stream
+            if is_held:
+                held.append((head, payload))
+            else:
+                yield head, payload
+            while held and self.is_released.is_set():
+                yield held.pop(0)
 
 
 @pytest.fixture

@@ -4,15 +4,13 @@
 
 import concurrent.futures
 import os
-import threading
 
-import gateway
 import kv
 import pytest
 import servers
 from conftest import sh, wait_until, write
 from file_calls import exchange
-from late_events import other, proxy  # noqa: F401
+from late_events import LateResponse, other, proxy  # noqa: F401
 
 
 @pytest.fixture
@@ -41,27 +39,6 @@ def test_an_outage_separates_no_cached_content_from_its_mode(proxy, mount_on, ot
     os.rename(other.at("new"), other.at("file"))
     wait_until("the mount tries to reconnect", lambda: proxy.refusals)
     assert sh("stat -c %a file; cat file", cwd=mount.path).stdout.split() in (["644", "public"], ["600", "secret"])
-
-
-class LateResponse(gateway.Gateway):
-    """Holds the response to the request that contains "late", and those to later requests, until `is_released` is set."""
-
-    def __init__(self, server_port):
-        self.is_released, self._stream = threading.Event(), None
-        super().__init__(server_port)
-
-    def _frames(self, sock):
-        is_response, held = sock.getpeername()[1] == self.server_port, []
-        for head, payload in super()._frames(sock):
-            if not is_response and b"late" in payload:
-                self._stream = head[5:]
-            is_held = is_response and self._stream and head[5:] >= self._stream
-            if is_held:
-                held.append((head, payload))
-            else:
-                yield head, payload
-            while held and self.is_released.is_set():
-                yield held.pop(0)
 
 
 def test_a_late_response_brings_no_deleted_file_back_into_the_offline_cache(raftd, mount_on, prefix, tmp_path, keep, clock):

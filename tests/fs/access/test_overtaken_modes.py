@@ -1,0 +1,61 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A file has its own mode, in whatever order the mount gets responses and events."""
+
+import concurrent.futures
+import os
+
+import pytest
+from access.half_watch import HalfWatch
+from access.local_users import run_as_user
+from conftest import read, sh, wait_until, write
+from late_events import LateResponse
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+
+
+class LateHalfWatch(LateResponse, HalfWatch):
+    pass
+
+
+def test_a_new_private_file_is_not_public_between_its_event_and_its_response(store, mount_on):
+    with LateHalfWatch(store.leader().client_port) as link, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        mount = mount_on(None, "allow_other", source=link.url)
+        mount.wait_idle()
+        link.passes = "content"
+        writing = pool.submit(sh, "umask 77; echo late secret >f", cwd=mount.path)
+        wait_until("the event has passed", lambda: link.passed_events)
+        mount.counters()  # its reply follows the event
+        found = run_as_user(mount, "stat -c %a f")
+        link.passes = None
+        link.cut()
+        writing.exception()
+    assert found == "600\n"
+
+
+def test_a_write_shows_that_another_machine_has_restored_the_default_mode(store, there, keys, mount_on):
+    sh("echo old >f; chmod 600 f", cwd=there.path)
+    with HalfWatch(store.leader().client_port) as link:
+        mount = mount_on(None, source=link.url)
+        mount.wait_idle()
+        assert read(mount.at("f")) == b"old\n"
+        link.passes = "nothing"
+        keys.delete_attributes(b"", b"f")
+        write(mount.at("f"), b"longer")
+        found = os.stat(mount.at("f"))
+    assert (found.st_size, found.st_mode) == (6, os.stat(there.linearizable("f")).st_mode)
+
+
+def test_an_open_is_refused_if_the_new_mode_equals_one_that_a_deleted_file_has_left(store, there, keys, mount_on):
+    """An etcd client's deletion leaves the attribute key. The kernel admits the user by the default mode of the next file."""
+    sh("echo first >f; chmod 600 f", cwd=there.path)
+    keys.delete(b"f")
+    keys.put(b"f", b"public")
+    with HalfWatch(store.leader().client_port) as link:
+        mount = mount_on(None, "allow_other", source=link.url)
+        mount.wait_idle()
+        keys.put(b"f", b"public" * 20_000)  # a listing brings only the size, so the open has to read the file
+        mount.wait_idle()
+        assert os.listdir(mount.path) == ["f"]
+        link.passes = "nothing"
+        sh("chmod 600 f; echo secret >f", cwd=there.path)
+        assert "secret" not in run_as_user(mount, "cat f")
