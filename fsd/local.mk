@@ -28,6 +28,7 @@ libfsd_pure_a_SOURCES = \
 	fsd/client/revclock.c fsd/client/revclock.h \
 	fsd/client/watch_progress.h \
 	fsd/offline/offline_tree.c fsd/offline/offline_tree.h \
+	fsd/offline/shown_names.c fsd/offline/shown_names.h \
 	fsd/access/mode_search.c fsd/access/mode_search.h \
 	fsd/access/modes.c fsd/access/modes.h \
 	fsd/inotify/actions.c fsd/inotify/actions.h \
@@ -74,6 +75,8 @@ libfsd_a_SOURCES = \
 	fsd/cache/torn.c fsd/cache/torn.h \
 	fsd/offline/offline_cache.c fsd/offline/offline_cache.h \
 	fsd/offline/offline_file.c fsd/offline/offline_file.h \
+	fsd/offline/offline_reads.c fsd/offline/offline_reads.h \
+	fsd/offline/offline_writes.c fsd/offline/offline_writes.h \
 	fsd/offline/staleness.c fsd/offline/staleness.h \
 	fsd/access/caller.c fsd/access/caller.h \
 	fsd/access/mode_history.c fsd/access/mode_history.h \

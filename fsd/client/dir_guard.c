@@ -113,6 +113,7 @@ enum status dir_guard_check(struct op *op, Etcdserverpb__TxnResponse *r)
         struct dir_keys now = keys_in(g, n, r, r->n_responses);
         if (!has_written && dir_identity_differs(&g->dirs[n]->identity, &now)) {
             bool is_replaced = now.stamp_rev || has_key_below(r, ino_key(g->dirs[n]));
+            op->rev = now.rev;
             distrust_path(op->fs, g->dirs[n], now.rev);
             return is_replaced ? ST_STALE : ST_NOT_FOUND;
         }

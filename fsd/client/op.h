@@ -80,7 +80,8 @@ struct op_resolving {
 struct op_listing {
     struct listing *list;
     bool is_owned;
-    int64_t rev; /* to list at; 0: that of the view */
+    int64_t rev;      /* to list at; 0: that of the view */
+    int64_t page_rev; /* of the later page that is on its way, if the listing may start again at another revision; else 0 */
     void (*done)(struct op *op, int error);
 };
 

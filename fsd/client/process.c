@@ -43,6 +43,13 @@ int32_t process_of_thread(int32_t pid)
     return pid > 0 && process_find(pid, &process, &parent) ? process : 0;
 }
 
+int32_t process_group(int32_t pid)
+{
+    pid_t group = pid > 0 ? getpgid(pid) : 0;
+
+    return group > 0 ? group : 0;
+}
+
 struct process_name process_name(int32_t process)
 {
     FILE *file = open_info(process, "comm");

@@ -14,6 +14,8 @@
 bool process_find(int32_t pid, int32_t *ret_process, int32_t *ret_parent);
 /* Returns the process of a thread, or 0 if it has exited. */
 int32_t process_of_thread(int32_t pid);
+/* Returns the process group of a thread, or 0 if it has exited. */
+int32_t process_group(int32_t pid);
 
 struct process_name {
     char text[16];

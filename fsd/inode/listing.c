@@ -198,9 +198,24 @@ void listing_add_value(struct listing *l, const Mvccpb__KeyValue *kv)
     add_file(l, false, slice_of_text("%value"), true, kv);
 }
 
+void listing_add_name(struct listing *l, bool top, struct slice component, bool dir)
+{
+    add_child(l, top, component, &(struct child){.pending = true, .dir = dir});
+}
+
 void listing_add_pending(struct listing *l, bool top, struct slice component)
 {
-    add_child(l, top, component, &(struct child){.pending = true});
+    listing_add_name(l, top, component, false);
+}
+
+void listing_remove_if(struct listing *l, bool (*matches_fn)(void *arg, const struct child *c), void *arg)
+{
+    size_t kept = 0;
+
+    for (size_t at = 0; at < l->count; at++)
+        if (!matches_fn(arg, &l->children[at]))
+            l->children[kept++] = l->children[at];
+    l->count = kept;
 }
 
 /* ---- attributes ---- */

@@ -75,6 +75,9 @@ struct slice listing_add_key(struct listing *l, bool top, struct slice prefix, c
 /* Adds %value, the value of the directory's own name. */
 void listing_add_value(struct listing *l, const Mvccpb__KeyValue *kv);
 void listing_add_pending(struct listing *l, bool top, struct slice component);
+/* Adds a child of which only the name is known. Like a pending one, it is looked up later. */
+void listing_add_name(struct listing *l, bool top, struct slice component, bool dir);
+void listing_remove_if(struct listing *l, bool (*matches_fn)(void *arg, const struct child *c), void *arg);
 /* Adds the attributes of a child. Calls must be in key order. */
 void listing_add_attributes(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv);
 /* Finds the attribute key of a child; *ret_kv points into the listing. Returns false if there is none. Those of %value are not loaded. */

@@ -262,6 +262,14 @@ void offline_tree_apply_txn(struct offline_tree *t, const struct directory_range
     }
 }
 
+void offline_tree_correct(struct offline_tree *t, struct slice key, int64_t rev, int64_t create_rev)
+{
+    struct offline_key *k = find(t, key);
+
+    if (k && k->is_predicted && k->kv.mod_revision == rev)
+        k->kv.create_revision = create_rev;
+}
+
 static void drop(struct offline_tree *t, struct offline_key *k)
 {
     t->bytes -= k->kv.key.len + k->kv.value.len;
@@ -416,6 +424,22 @@ bool offline_tree_apply_frames(struct offline_tree *t, struct slice frames, stru
     return true;
 }
 
+bool offline_tree_has_frames(const struct offline_tree *t, struct slice frames, int64_t rev)
+{
+    struct reader r = reader_of(frames);
+    struct slice payload;
+    bool has_all = true;
+
+    while (has_all && next_frame(&r, &payload)) {
+        Mvccpb__Event *e = mvccpb__event__unpack(NULL, payload.len, payload.data);
+        const struct offline_key *k = find(t, slice_of(e->kv->key.data, e->kv->key.len));
+
+        has_all = e->kv->mod_revision >= rev || (k && k->kv.mod_revision >= e->kv->mod_revision);
+        mvccpb__event__free_unpacked(e, NULL);
+    }
+    return has_all;
+}
+
 static int64_t mark_of(struct slice payload)
 {
     Mvccpb__Event *e = payload.len <= POSITION_BYTES_MAX ? mvccpb__event__unpack(NULL, payload.len, payload.data) : NULL;
@@ -464,6 +488,7 @@ enum status offline_tree_load(struct offline_tree *t, struct slice file, struct 
         return ST_CORRUPT;
     (void)offline_tree_apply_frames(t, frames, NULL); /* a file without marks may end in a truncated frame */
     offline_tree_drop_tombstones(t);
+    t->whole_rev = t->watch_rev > t->rev ? t->watch_rev : t->rev;
     return ST_OK;
 }
 
@@ -507,6 +532,15 @@ static size_t lower_bound(const struct offline_tree *t, struct slice key)
             to = middle;
     }
     return from;
+}
+
+bool offline_tree_has_below(struct offline_tree *t, struct slice prefix, int64_t rev)
+{
+    sort(t);
+    for (size_t at = lower_bound(t, prefix); at < t->count && slice_has_prefix(key_of(t->sorted[at]), prefix); at++)
+        if (t->sorted[at]->kv.mod_revision >= rev)
+            return true;
+    return false;
 }
 
 static size_t range_end_index(const struct offline_tree *t, const Etcdserverpb__RangeRequest *r, size_t from)

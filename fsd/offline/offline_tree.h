@@ -34,6 +34,7 @@ struct offline_tree {
     uint64_t bytes;              /* of keys and values */
     int64_t rev;                 /* highest revision of any key */
     int64_t watch_rev;           /* watch position: all changes up to this revision are included, and perhaps later ones; 0: unknown */
+    int64_t whole_rev;           /* the tree is this revision, apart from the mount's own later writes; not in the file */
     uint64_t cluster_id;         /* 0: unknown */
     int64_t fresh_ns;            /* wall-clock time at which the tree was last known to be current; 0: unknown */
 };
@@ -51,6 +52,8 @@ bool offline_tree_apply(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool
  * outside the watched ranges, such as those of locks, are left out, because no event would report their deletion.
  */
 void offline_tree_apply_txn(struct offline_tree *t, const struct directory_ranges *watched, const Etcdserverpb__TxnRequest *r, int64_t rev);
+/* Gives a key of such a transaction its true create revision, if the tree has it from that transaction. */
+void offline_tree_correct(struct offline_tree *t, struct slice key, int64_t rev, int64_t create_rev);
 /* Drops the keys outside the watched ranges, which files of releases up to 0.8.0 contain. */
 void offline_tree_drop_unwatched(struct offline_tree *t, const struct directory_ranges *watched);
 /* Drop all tombstones, or that of one key. Call them only when no older change can arrive any more. */
@@ -58,6 +61,8 @@ void offline_tree_drop_tombstones(struct offline_tree *t);
 void offline_tree_drop_tombstone(struct offline_tree *t, struct slice key);
 /* Returns the mod revision of a key; 0 if it is absent. */
 int64_t offline_tree_mod_rev(const struct offline_tree *t, struct slice key);
+/* Returns whether a key with this prefix has a mod revision of at least rev. */
+bool offline_tree_has_below(struct offline_tree *t, struct slice prefix, int64_t rev);
 /* Returns a key with the highest revision, or NULL. */
 const Mvccpb__KeyValue *offline_tree_newest(const struct offline_tree *t);
 size_t offline_tree_count(const struct offline_tree *t);
@@ -78,6 +83,8 @@ void offline_encode_keys(struct offline_key **next, size_t bytes, struct buf *ou
  * whose base value is missing.
  */
 bool offline_tree_apply_frames(struct offline_tree *t, struct slice frames, struct buf *ret_unapplied);
+/* Returns whether the tree already has the changes of the frames that precede revision rev, as it has the mount's own writes. */
+bool offline_tree_has_frames(const struct offline_tree *t, struct slice frames, int64_t rev);
 /*
  * Loads a file into an empty tree, up to the last commit before any corrupt or truncated frame. A file without marks is loaded up to that
  * frame. ST_CORRUPT: not a cache file, or no commit is intact. ST_BAD_ARGUMENT: it belongs to another prefix.

@@ -22,6 +22,7 @@
 #include "fsd/client/conflict.h"
 #include "fsd/client/fence.h"
 #include "fsd/client/watch.h"
+#include "fsd/offline/offline_reads.h"
 #include "fsd/tree/late_open.h"
 #include "fsd/tree/tree.h"
 
@@ -621,6 +622,7 @@ static void take_commit(struct op *op, const Mvccpb__KeyValue *kv)
     struct fh *fh;
 
     op_note_write_result(op, kv->mod_revision);
+    offline_reads_note_file(fs, file_key(f), kv->mod_revision);
     if (file_has_name(f))
         file_set_stored(&fs->table.files, f, written, kv->mod_revision);
     state_identify(fs, file_key(f), written, kv->mod_revision);

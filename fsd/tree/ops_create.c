@@ -85,7 +85,7 @@ static void reply_made_entry(struct op *op)
 {
     fs_count_lookup(op->fs, op->ino);
     op->is_counted = true;
-    won_name_catch_up(op, reply_invalidated_entry);
+    won_name_catch_up(op, ino_key(op->ino), reply_invalidated_entry);
 }
 
 /* ---- directories ---- */
@@ -216,7 +216,7 @@ static void reply_made(struct op *op)
     if (!opening_of(op)->wants_handle)
         reply_made_entry(op);
     else if (is_exclusive(op))
-        won_name_catch_up(op, open_made);
+        won_name_catch_up(op, ino_key(op->ino), open_made);
     else
         open_made(op);
 }

@@ -161,7 +161,7 @@ static void reply_done(struct op *op)
 static void catch_up_and_reply(struct op *op)
 {
     if (rename_of(op)->flags & RENAME_NOREPLACE)
-        won_name_catch_up(op, reply_done);
+        won_name_catch_up(op, buf_slice(rename_of(op)->has_moved_stamps ? &rename_of(op)->to_end : &rename_of(op)->to), reply_done);
     else
         reply_done(op);
 }

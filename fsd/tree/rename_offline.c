@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_cache.h"
+#include "fsd/offline/offline_reads.h"
 #include "fsd/tree/rename.h"
 
 #define WAIT_NS_MAX (5 * NS_PER_S)     /* the kernel has locked both directories meanwhile */
@@ -37,6 +38,14 @@ static bool is_long_download(const struct op *op)
     return loop_now_ns(op->fs->loop) - m->answered_ns >= BRIEF_WAIT_NS + 2 * grpc_channel_round_trip_ns(channel);
 }
 
+/* If the cache still lacks the move, an outage must not show the trees in their old places. */
+static void succeed(struct op *op)
+{
+    offline_reads_note_move(op, buf_slice(&op->end), rename_exchanges(op));
+    offline_reads_note_move(op, buf_slice(&rename_of(op)->to_end), true);
+    op->wait.after_watch(op);
+}
+
 static void check(struct op *op)
 {
     struct fs *fs = op->fs;
@@ -49,18 +58,22 @@ static void check(struct op *op)
     else if (is_missing && !grpc_channel_is_connected(fs->channel))
         fail(op);
     else
-        op->wait.after_watch(op);
+        succeed(op);
 }
 
 void rename_await_offline_cache(struct op *op, op_go_fn go)
 {
     struct fs *fs = op->fs;
 
-    if (!rename_of(op)->has_moved_stamps || !offline_cache_awaits(fs, op->rev)) {
+    if (!rename_of(op)->has_moved_stamps) {
         go(op);
         return;
     }
     op->wait.after_watch = go;
+    if (!offline_cache_awaits(fs, op->rev)) {
+        succeed(op);
+        return;
+    }
     rename_of(op)->answered_ns = loop_now_ns(fs->loop);
     watch_ask_progress(fs);
     check(op);

@@ -58,8 +58,9 @@ static void check(struct op *op)
     op->wait.after_watch(op);
 }
 
-void won_name_catch_up(struct op *op, op_go_fn go)
+void won_name_catch_up(struct op *op, struct slice key, op_go_fn go)
 {
+    offline_reads_note_claim(op, key);
     op->wait.after_watch = go;
     op->deadline_ns = loop_now_ns(op->fs->loop) + WATCH_WAIT_NS_MAX;
     check(op);

@@ -14,9 +14,10 @@
 
 /*
  * Calls go(op) when the caches hold nothing older than op->rev, the revision of the op's commit. The name is taken, so this neither fails
- * nor can be interrupted: if the watch needs more than a second, the caches are dropped instead.
+ * nor can be interrupted: if the watch needs more than a second, the caches are dropped instead. `key` is that of the won file, or the
+ * prefix of the directory. It is empty for a name outside the tree.
  */
-void won_name_catch_up(struct op *op, op_go_fn go);
+void won_name_catch_up(struct op *op, struct slice key, op_go_fn go);
 /* Returns whether a winner may have reached this removed file by an outdated name. ESTALE then makes the kernel look the name up. */
 bool won_name_hides(const struct fs *fs, const struct ino *i);
 

@@ -420,7 +420,7 @@ static void on_name_created(struct op *op, enum status st, struct slice response
     } else {
         op->rev = r->header ? r->header->revision : 0;
         fs_note_revision(op->fs, r->header);
-        won_name_catch_up(op, reply_lease_dir);
+        won_name_catch_up(op, slice_of(NULL, 0), reply_lease_dir);
     }
 }
 

@@ -1,0 +1,242 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/offline/offline_reads.h"
+
+#include "common/cleanup.h"
+#include "common/planted.h"
+#include "fsd/client/process.h"
+#include "fsd/client/watch.h"
+#include "fsd/offline/offline_cache.h"
+#include "fsd/offline/offline_tree.h"
+#include "fsd/offline/shown_names.h"
+#include "proto/attributes.h"
+
+/* ---- what the mount shows ---- */
+
+static void note(struct fs *fs, struct slice key, struct shown s)
+{
+    struct shown_names *names = offline_cache_names(fs, s.existed_rev > s.absent_rev ? s.existed_rev : s.absent_rev);
+
+    if (names)
+        shown_names_note(names, key, s);
+}
+
+static bool shows_current_tree(const struct view *view)
+{
+    return view == VIEW_PLAIN || view == VIEW_LINEARIZABLE;
+}
+
+/* The key of %empty is that of its directory. */
+static bool is_named_file(const struct ino *i)
+{
+    return i->kind == INO_FILE && !slice_ends_with_slash(ino_key(i));
+}
+
+void offline_reads_note_file(struct fs *fs, struct slice key, int64_t rev)
+{
+    if (!slice_ends_with_slash(key))
+        note(fs, key, (struct shown){.existed_rev = rev, .changed_rev = rev});
+}
+
+static int64_t find_attributes_rev(const struct offline_tree *t, struct slice key)
+{
+    CLEANUP(buf_fini) struct buf name = {0};
+
+    attributes_key(false, key, &name);
+    return offline_tree_mod_rev(t, buf_slice(&name));
+}
+
+/* A chmod to the default mode deletes the attribute key, so no mod revision shows that change. */
+static bool has_lost_attributes(const struct fs *fs, const struct ino *i)
+{
+    const struct offline_tree *t = offline_cache_tree(fs);
+
+    return t && !i->attributes.rev && i->attributes_rev > t->whole_rev && find_attributes_rev(t, ino_key(i));
+}
+
+void offline_reads_note_inode(struct fs *fs, const struct ino *i)
+{
+    int64_t rev = i->attributes.rev > i->mod_rev ? i->attributes.rev : i->mod_rev;
+
+    if (!fs->keep || i->kind != INO_FILE || !shows_current_tree(i->view))
+        return;
+    if (i->linked && i->mod_rev)
+        offline_reads_note_file(fs, ino_key(i), has_lost_attributes(fs, i) && i->attributes_rev > rev ? i->attributes_rev : rev);
+}
+
+void offline_reads_note_name(const struct op *op, const struct view *view, struct slice key, bool exists)
+{
+    if (shows_current_tree(view))
+        note(op->fs, key, exists ? (struct shown){.existed_rev = op->rev} : (struct shown){.absent_rev = op->rev});
+}
+
+/* A local rename can give the inode another key while the request is on its way. */
+static bool has_requested_inode(struct op *op)
+{
+    const Etcdserverpb__TxnRequest *r = op_decode(op, ST_OK, buf_slice(&op->request), &etcdserverpb__txn_request__descriptor);
+    const Etcdserverpb__RangeRequest *first = r->success[0]->request_range;
+
+    return slice_equal(slice_of(first->key.data, first->key.len), ino_key(op->ino));
+}
+
+void offline_reads_note_absent(struct op *op)
+{
+    bool has_name = op->ino->kind == INO_DIR ? !fs_is_top(op->fs, op->ino) : is_named_file(op->ino);
+
+    if (op->fs->keep && has_name && has_requested_inode(op))
+        offline_reads_note_name(op, op->ino->view, ino_key(op->ino), false);
+}
+
+void offline_reads_note_move(const struct op *op, struct slice prefix, bool exists)
+{
+    note(op->fs, prefix, (struct shown){.existed_rev = exists ? op->rev : 0, .absent_rev = op->rev});
+}
+
+void offline_reads_note_claim(const struct op *op, struct slice key)
+{
+    struct shown_names *names = op->predates_restore ? NULL : offline_cache_names(op->fs, op->rev - 1);
+
+    if (names)
+        shown_names_note_claim(names, key, process_group(op_pid(op)), op->rev);
+}
+
+/* ---- what the cache has ---- */
+
+/* Returns the revision of a file's content or attributes, whichever is newer; 0 if it is absent. */
+static int64_t find_file_rev(const struct offline_tree *t, struct slice key)
+{
+    int64_t rev = offline_tree_mod_rev(t, key), attributes_rev = find_attributes_rev(t, key);
+
+    return rev && attributes_rev > rev ? attributes_rev : rev;
+}
+
+/* Returns whether the tree has the file, or a key in the directory, with a mod revision of at least rev. */
+static bool has_name(struct offline_tree *t, struct slice key, int64_t rev)
+{
+    if (slice_ends_with_slash(key))
+        return offline_tree_has_below(t, key, rev);
+    return offline_tree_mod_rev(t, key) >= (rev ? rev : 1);
+}
+
+static bool would_go_back(const struct fs *fs, struct slice key)
+{
+    struct offline_tree *t = offline_cache_tree(fs);
+    struct shown s = shown_names_find(offline_cache_names(fs, INT64_MAX), key);
+
+    if (s.absent_rev > t->whole_rev && has_name(t, key, 0) && !has_name(t, key, s.absent_rev))
+        return true;
+    if (s.existed_rev <= t->whole_rev || !shown_exists(s))
+        return false;
+    return !has_name(t, key, 0) || (s.changed_rev > t->whole_rev && find_file_rev(t, key) < s.changed_rev);
+}
+
+/* Returns the revision of the caller's claim if the cache may lack an earlier change, and 0 otherwise. */
+static int64_t find_unmet_claim_rev(const struct op *op)
+{
+    struct shown_names *names = offline_cache_names(op->fs, INT64_MAX);
+    int64_t rev = LIST_EMPTY(&names->claims) ? 0 : shown_names_claim_rev(names, process_group(op_pid(op)));
+
+    return rev && !offline_cache_has_all_before(op->fs, rev) && !PLANTED(winner_reads_offline_cache) ? rev : 0;
+}
+
+/* The winner can read what the mount has written since, and what the watch has shown to be unchanged. */
+static bool may_predate_claim(const struct fs *fs, struct slice key, int64_t claim_rev)
+{
+    struct offline_tree *t = offline_cache_tree(fs);
+    int64_t rev = slice_ends_with_slash(key) ? 0 : find_file_rev(t, key);
+
+    if (has_name(t, key, slice_ends_with_slash(key) ? t->whole_rev + 1 : claim_rev))
+        return false;
+    return fs_watch_rev(fs) < claim_rev - 1 || !heard_allows(&fs->store->heard, key, rev > t->whole_rev ? rev : t->whole_rev);
+}
+
+static bool is_too_old(const struct fs *fs, struct slice key, int64_t claim_rev)
+{
+    if (!key.len)
+        return false;
+    return (would_go_back(fs, key) && !PLANTED(offline_cache_goes_back)) || (claim_rev && may_predate_claim(fs, key, claim_rev));
+}
+
+bool offline_reads_reject_name(struct op *op, struct slice key, struct slice prefix)
+{
+    struct offline_tree *t = offline_cache_tree(op->fs);
+    int64_t claim_rev;
+
+    if (!op->call.is_offline || !t)
+        return false;
+    claim_rev = find_unmet_claim_rev(op);
+    if (prefix.len && has_name(t, prefix, 0))
+        op->linearizable = is_too_old(op->fs, prefix, claim_rev);
+    else if (key.len && has_name(t, key, 0))
+        op->linearizable = is_too_old(op->fs, prefix, 0) || is_too_old(op->fs, key, claim_rev);
+    else
+        op->linearizable = is_too_old(op->fs, prefix, claim_rev) || is_too_old(op->fs, key, claim_rev);
+    return op->linearizable;
+}
+
+bool offline_reads_reject_file(struct op *op)
+{
+    return is_named_file(op->ino) && offline_reads_reject_name(op, ino_key(op->ino), slice_of(NULL, 0));
+}
+
+/* ---- listings ---- */
+
+bool offline_reads_reject_listing(struct op *op)
+{
+    const struct offline_tree *t = offline_cache_tree(op->fs);
+    struct slice prefix = ino_key(op->parent);
+    int64_t claim_rev;
+
+    if (!op->call.is_offline || !t)
+        return false;
+    claim_rev = find_unmet_claim_rev(op);
+    if (claim_rev && offline_tree_mod_rev(t, prefix) < claim_rev) /* the winner knows that its own directory was empty */
+        op->linearizable = true;
+    else
+        op->linearizable = !fs_is_top(op->fs, op->parent) && is_too_old(op->fs, prefix, 0);
+    return op->linearizable;
+}
+
+bool offline_reads_reject_page(const struct op *op)
+{
+    const struct offline_tree *t = offline_cache_tree(op->fs);
+
+    return op->call.is_offline && op->listing.page_rev && t && op->listing.page_rev != t->whole_rev;
+}
+
+static void add_shown_child(void *arg, struct slice key)
+{
+    struct op *op = arg;
+    struct slice component = slice_behind(key, ino_key(op->parent).len);
+    bool is_dir = slice_ends_with_slash(key);
+
+    if (!shown_exists(shown_names_find(offline_cache_names(op->fs, INT64_MAX), key)) || !is_too_old(op->fs, key, 0))
+        return;
+    component.len -= is_dir;
+    listing_add_name(op->listing.list, fs_is_top(op->fs, op->parent), component, is_dir);
+}
+
+static bool is_outdated_child(void *arg, const struct child *c)
+{
+    const struct op *op = arg;
+    CLEANUP(buf_fini) struct buf key = {0};
+
+    if (c->value || c->pending || !(c->component_len || c->dir))
+        return false;
+    buf_append_slice(&key, ino_key(op->parent));
+    buf_append_slice(&key, child_component(op->listing.list, c));
+    buf_append(&key, "/", c->dir);
+    return is_too_old(op->fs, buf_slice(&key), 0);
+}
+
+void offline_reads_finish_listing(struct op *op)
+{
+    struct listing *l = op->listing.list;
+    struct shown_names *names = offline_cache_names(op->fs, l->rev);
+
+    if (op->call.is_offline && offline_cache_tree(op->fs)) {
+        listing_remove_if(l, is_outdated_child, op);
+        shown_names_visit(offline_cache_names(op->fs, INT64_MAX), ino_key(op->parent), add_shown_child, op);
+    } else if (names && shows_current_tree(op->parent->view) && !l->is_partial) {
+        shown_names_note_listing(names, ino_key(op->parent), l);
+    }
+}
