@@ -213,3 +213,40 @@ def test_a_second_outage_gives_newer_content_no_cached_mode(link, lagging, there
         assert read(lagging.linearizable("public")) == b"secret\n"
         found = during_outage(link, lagging, clock, lambda: sh("stat -c '%s %a' public; true", cwd=lagging.path).stdout, heals=False)
     assert found != "7 644\n"
+
+
+@pytest.mark.parametrize("is_listed", [False, True], ids=["looked up", "listed"])
+def test_an_outage_takes_back_no_name_that_was_shown(link, lagging, there, clock, is_listed):
+    """The parent and the other names stay readable."""
+    sh("rm private; echo 1 >new; mkdir e", cwd=there.path)
+    with clock.slowed(SLOWDOWN):
+        if is_listed:
+            assert sorted(os.listdir(lagging.linearizable(""))) == ["d", "e", "new", "public"]
+        else:
+            assert [os.path.exists(lagging.linearizable(name)) for name in ["private", "new", "e"]] == [False, True, True]
+    found = during_outage(link, lagging, clock, lambda: sh("ls; cat public private new; true", cwd=lagging.path))
+    assert found.stdout.split() in (["d", "e", "new", "public", "hello"], ["d", "e", "new", "public", "hello", "1"])
+    assert "new: No such file" not in found.stderr
+
+
+@pytest.mark.parametrize("command", ["echo secret >public", "echo secret >tmp; mv tmp public"], ids=["created", "renamed"])
+def test_a_private_file_stays_private_if_the_cache_has_an_earlier_one_of_its_name(link, lagging, there, clock, command):
+    os.unlink(there.at("public"))
+    with clock.slowed(SLOWDOWN):
+        sh(f"umask 77; {command}", cwd=lagging.linearizable(""))
+    assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat public"))
+
+
+def test_an_outage_between_two_pages_ends_a_listing_with_the_offline_cache(link, keys, mount_on, tmp_path, clock):
+    keys.put_all(names := [b"d/%03d" % n for n in range(100)])
+    mount = mount_on(None, f"keep={tmp_path}", source=link.url, clock=clock)
+    mount.wait_idle()
+    link.passes = "nothing"
+    keys.put(b"other", b"")
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, os.scandir(mount.at("d")) as entries:
+        with clock.slowed(SLOWDOWN):
+            link.calls.clear()
+            link.drop("KV/Txn", after=1)
+            listing = pool.submit(list, entries)
+            wait_until("the second page is requested", lambda: sum(call.endswith("KV/Txn") for call in link.calls) == 2)
+        assert len(during_outage(link, mount, clock, listing.result)) == len(names)

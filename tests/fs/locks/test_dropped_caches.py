@@ -254,3 +254,55 @@ def test_a_holder_reads_an_offline_cache_that_has_passed_its_lock_without_progre
         with outage(proxy):
             proxy.passes = None
             assert read(mount.at("app/limit")) == b"10"
+
+
+@each_lock
+@pytest.mark.parametrize("is_renamed", [False, True], ids=["in place", "in a renamed directory"])
+def test_a_holder_finds_a_name_that_was_created_unnoticed(proxy, mount, keys, lock, is_renamed):
+    """The kernel remembers an absent name for 5 seconds."""
+    os.mkdir(mount.at("old" if is_renamed else "app"))
+    mount.wait_idle()
+    with open(mount.at("counter"), "r+b") as file:
+        assert not os.path.exists(mount.at("old/done" if is_renamed else "app/done"))
+        if is_renamed:
+            os.rename(mount.at("old"), mount.at("app"))
+        with missing_changes(proxy, mount, keys):
+            keys.put(b"app/done", b"")
+        lock(file, fcntl.LOCK_EX)
+        assert os.path.exists(mount.at("app/done"))
+
+
+@contextlib.contextmanager
+def script(mount, claim, command):
+    """Yields a shell that has run `claim` in its own process group, and runs `command` after a line of input."""
+    words = ["sh", "-c", f"{claim} && echo won && read -r _ && {command}"]
+    with subprocess.Popen(words, cwd=mount.path, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, start_new_session=True) as shell:
+        assert shell.stdout.readline() == b"won\n"
+        yield shell
+
+
+@pytest.mark.parametrize("claim", ["mkdir claim", "ln -sT me claim", "(set -C; echo me >claim)"], ids=["mkdir", "symlink", "O_EXCL"])
+def test_the_winner_of_a_name_reads_no_offline_cache_from_before_it(proxy, keeping, keys, claim):
+    """The process that has won has exited. Other programs still read the cache."""
+    with outdated_offline_cache(proxy, keeping, keys), script(keeping, claim, "cat counter") as shell:
+        with outage(proxy):
+            assert read(keeping.at("counter")) == b"1"
+            shell.stdin.write(b"\n")
+            wait_until("the read waits", lambda: shell.poll() is not None or "requests" in keeping.pending())
+        assert shell.communicate(timeout=WAIT_SECONDS)[0] == b"5"
+
+
+@pytest.mark.parametrize(
+    "claim, command, expected",
+    [("mkdir claim && rmdir claim", "cat counter", b"1"), ("mkdir own && echo 2 >own/f", "cat own/f && ls own", b"2\nf\n")],
+    ids=["after the name is gone", "its own writes"],
+)
+def test_what_a_winner_still_reads_from_an_older_offline_cache(proxy, keeping, keys, claim, command, expected):
+    with outdated_offline_cache(proxy, keeping, keys), script(keeping, claim, command) as shell, outage(proxy):
+        assert shell.communicate(b"\n", timeout=WAIT_SECONDS)[0] == expected
+
+
+def test_a_winner_reads_an_offline_cache_that_lacks_only_the_events_of_its_own_writes(proxy, keeping):
+    proxy.passes = "content"
+    with script(keeping, "mkdir one two", "cat counter && ls") as shell, outage(proxy):
+        assert shell.communicate(b"\n", timeout=WAIT_SECONDS)[0].split() == [b"1counter", b"lock", b"one", b"two"]
