@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A gRPC proxy between the mount and the store, which delays and loses messages but changes no response. Each call and each watch of a
+ * stream is delayed by itself. A progress notification follows all earlier events of its stream, as with raftd and etcd 3.5.8.
+ *
+ * With plan.is_etcd, it removes raftd's extensions from the requests, so that the store answers as etcd would.
+ */
+#ifndef TESTS_MOUNTSIM_LINK_H
+#define TESTS_MOUNTSIM_LINK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum link_state {
+    LINK_UP,
+    LINK_SILENT,  /* connections stay, but no message passes */
+    LINK_REFUSED, /* connections are closed and refused */
+};
+
+void link_start(void);
+/* Returns the mount's end of a new connection, or -1 if it is refused. */
+int link_connect(void);
+void link_set_state(enum link_state state);
+enum link_state link_get_state(void);
+/* Returns whether the link has been down, or has delayed a message for long, at any moment since that time. */
+bool link_has_failed_since(int64_t ns);
+/* Closes the connections. A request that is on its way may still be executed. */
+void link_cut(void);
+/* Enters that state, with a cut unless it is LINK_SILENT, once so many more responses and events have passed. */
+void link_break_after(unsigned responses, enum link_state state);
+/* Ends all faults, and delays nothing from now on if `is_prompt`. */
+void link_heal(bool is_prompt);
+/* Passes the messages that are due. Returns when the next one will be. */
+int64_t link_run(void);
+/* Returns whether a message is on its way, or the store has yet to answer a call. */
+bool link_is_busy(void);
+/* Returns whether the store is executing a call. Another client's request would not get the next revision then. */
+bool link_awaits_store(void);
+
+#endif
