@@ -1,0 +1,430 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "tests/mountsim/rules.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/cleanup.h"
+#include "common/mem.h"
+#include "fsd/fs.h"
+#include "tests/mountsim/device.h"
+#include "tests/mountsim/link.h"
+#include "tests/mountsim/world.h"
+
+#define SHOWN_VERSIONS 8u
+#define WRITTEN_SIZES 8u
+#define RECONNECT_NS (2 * NS_PER_S)
+#define FAILED_CLOSING_NS (10 * NS_PER_S) /* other calls on the file can wait for the store too */
+#define CLOSING_NS (NS_PER_S / 2)         /* close(2) does not wait for the commit of an empty file */
+
+struct append {
+    unsigned number;
+    bool is_acknowledged;
+};
+
+/* The last local rename to a path. */
+struct move {
+    enum path source;
+    int64_t begun_rev, ended_rev;
+};
+
+static struct {
+    int64_t shown_revs[PATH_COUNT][QUESTION_COUNT], written_revs[PATH_COUNT];
+    struct move moves[PATH_COUNT];
+    unsigned openings[PATH_COUNT];
+    int64_t opened_ns[PATH_COUNT]; /* when the last one ended */
+    uint64_t renames_begun, renames_ended;
+    uint32_t written_sizes[WRITTEN_SIZES], next_size; /* of the last local writes */
+    uint32_t log_size;                                /* the largest that a read has returned */
+    bool expects_convergence;
+    struct append *appends;
+    size_t append_count, append_cap;
+} all;
+
+static const char *const question_names[] = {"stat", "read", "listing"};
+
+void rules_on_mount(void)
+{
+    memset(all.shown_revs, 0, sizeof all.shown_revs);
+    memset(all.written_revs, 0, sizeof all.written_revs);
+    memset(all.moves, 0, sizeof all.moves);
+}
+
+void rules_expect_convergence(bool expects)
+{
+    all.expects_convergence = expects;
+}
+
+/* ---- versions ---- */
+
+static bool fits(const struct reading *r, int error, struct facts answer, struct facts f)
+{
+    if (error == ENOENT || !f.exists)
+        return error == ENOENT && !f.exists;
+    if (error == EACCES)
+        return !(f.mode & S_IROTH);
+    if (r->question == QUESTION_LIST)
+        return f.children == answer.children;
+    if (r->question == QUESTION_STAT)
+        return f.mode == answer.mode && f.size == answer.size;
+    return f.size == answer.size && f.checksum == answer.checksum;
+}
+
+/* Returns the oldest version that fits the answer and was current at the floor or later, or NULL. */
+static const struct version *find_version(const struct reading *r, enum path p, int64_t floor_rev, int error, struct facts answer)
+{
+    size_t count, at;
+    const struct version *versions = history_versions(p, &count);
+
+    for (at = count - 1; at && versions[at].rev > floor_rev;)
+        at--;
+    for (; at < count; at++)
+        if (fits(r, error, answer, versions[at].facts))
+            return &versions[at];
+    return NULL;
+}
+
+static bool was_public(const struct reading *r, struct facts answer)
+{
+    for (enum path p = 0; p < PATH_LOCK; p++) {
+        size_t count;
+        const struct version *versions = history_versions(p, &count);
+
+        for (size_t at = count; at-- > 0;)
+            if (versions[at].facts.mode & S_IROTH && fits(r, 0, answer, versions[at].facts))
+                return true;
+    }
+    return false;
+}
+
+_Noreturn static void object(const char *rule, const struct reading *r, int error, struct facts answer, int64_t floor_rev)
+{
+    CLEANUP(buf_fini) struct buf text = {0};
+    size_t count;
+    const struct version *versions = history_versions(r->path, &count);
+
+    for (size_t at = count > SHOWN_VERSIONS ? count - SHOWN_VERSIONS : 0; at < count; at++)
+        buf_printf(&text, "    revision %d: mode %o, size %u, names %x\n", (int)versions[at].rev, versions[at].facts.mode,
+                   versions[at].facts.size, versions[at].facts.children);
+    world_alarm("the last versions of /%s:\n%s%s: the %s of /%s gave %s (mode %o, size %u, names %x), with revision %d as its floor",
+                path_rows[r->path].path, buf_text(&text), rule, question_names[r->question], path_rows[r->path].path,
+                error ? strerrorname_np(error) : "an answer", answer.mode, answer.size, answer.children, (int)floor_rev);
+}
+
+/* ---- exceptions ---- */
+
+static bool accept_as(enum exception e)
+{
+    world.totals.exceptions[e]++;
+    return true;
+}
+
+static bool was_being_opened(const struct reading *r, enum path p)
+{
+    return all.openings[p] || (all.opened_ns[p] && all.opened_ns[p] + CLOSING_NS > r->begun_ns);
+}
+
+static bool is_being_written(uint32_t size)
+{
+    for (unsigned i = 0; i < WRITTEN_SIZES; i++)
+        if (all.written_sizes[i] == size)
+            return true;
+    return false;
+}
+
+static bool may_be_uncommitted(const struct reading *r, struct facts answer)
+{
+    if (r->path != PATH_LOG)
+        return !answer.size || (r->question == QUESTION_STAT && is_being_written(answer.size));
+    return r->question == QUESTION_STAT && answer.size > all.log_size;
+}
+
+/* The mount shows a file that one of its programs has created, truncated or extended before that is committed. */
+static bool is_uncommitted(const struct reading *r, int error, struct facts answer, int64_t floor_rev)
+{
+    uint32_t opened = 0;
+
+    if (r->question != QUESTION_LIST)
+        return was_being_opened(r, r->path) && (error == EACCES || (!error && may_be_uncommitted(r, answer)));
+    for (enum path p = 0; p < PATH_COUNT; p++)
+        opened |= (uint32_t)was_being_opened(r, p) << p;
+    opened &= answer.children;
+    for (uint32_t lacking = opened; lacking; lacking = (lacking - 1) & opened)
+        if (find_version(r, r->path, floor_rev, error, (struct facts){.children = answer.children & ~lacking}))
+            return true;
+    return false;
+}
+
+/* As on a disk, a call goes on with the inode that it has found, wherever a rename takes it. */
+static bool follows_local_rename(const struct reading *r)
+{
+    return all.renames_begun != r->renames_ended;
+}
+
+/* Returns whether the path has existed, or has been absent, at the floor or later. */
+static bool had_existence(enum path p, bool exists, int64_t floor_rev)
+{
+    size_t count;
+    const struct version *versions = history_versions(p, &count);
+
+    for (size_t at = count; at-- > 0;) {
+        if (versions[at].facts.exists == exists)
+            return true;
+        if (versions[at].rev <= floor_rev)
+            break;
+    }
+    return false;
+}
+
+/* The offline cache's listing also has the names that the mount has shown or written since. Each name must be true by itself. */
+static bool is_offline_listing(const struct reading *r, struct facts answer, int64_t floor_rev)
+{
+    if (r->question != QUESTION_LIST || !world.plan.has_keep || !link_has_failed_since(r->begun_ns - RECONNECT_NS))
+        return false;
+    for (enum path p = 0; p < PATH_COUNT; p++)
+        if (path_rows[p].parent == r->path && !was_being_opened(r, p) && !had_existence(p, answer.children >> p & 1, floor_rev))
+            return false;
+    return !all.expects_convergence;
+}
+
+static bool had_mode_since(enum path p, int64_t rev, mode_t mode)
+{
+    size_t count;
+    const struct version *versions = history_versions(p, &count);
+
+    while (count-- > 0 && versions[count].rev >= rev)
+        if (versions[count].facts.mode == mode)
+            return true;
+    return false;
+}
+
+/* A local chmod or rename gives an outdated inode the current mode. The rule about secrets judges what that inode lets a stranger read. */
+static const struct version *find_outdated_version(const struct reading *r, enum path p, int64_t floor_rev, int error, struct facts answer)
+{
+    const struct version *v = find_version(r, p, floor_rev, error, answer);
+
+    if (v || error || r->question != QUESTION_STAT || !had_mode_since(r->path, r->written_rev, answer.mode))
+        return v;
+    answer.mode ^= 0644 ^ 0600;
+    return find_version(r, p, floor_rev, 0, answer);
+}
+
+static bool has_late_notice(const struct reading *r)
+{
+    return r->notices_done < device_mount()->teller.last;
+}
+
+/* A rename takes the kernel's cache along, which may lack changes that another client had made at the source. */
+static bool is_from_source(const struct reading *r, int error, struct facts answer)
+{
+    const struct move *m = &all.moves[r->path];
+    const struct version *v;
+
+    if (!m->ended_rev || r->held_rev > m->ended_rev || all.expects_convergence)
+        return false;
+    v = find_outdated_version(r, m->source, 0, error, answer);
+    return v && v->rev <= m->ended_rev && r->written_rev <= m->ended_rev;
+}
+
+/*
+ * The mount has changed a file that another client had replaced or removed. The kernel has the old one until its name is invalidated, and a
+ * chmod applies to both.
+ */
+static bool is_of_replaced_file(const struct reading *r, int error, struct facts answer)
+{
+    size_t count;
+    const struct version *versions = history_versions(r->path, &count);
+    const struct version *v = find_outdated_version(r, r->path, r->held_rev, error, answer);
+
+    if (!v || !has_late_notice(r) || v->rev >= r->written_rev)
+        return false;
+    for (v++; v < versions + count && v->rev < r->written_rev; v++)
+        if (!v->is_by_mount)
+            return true;
+    return false;
+}
+
+/* The winner of a name holds its directory's lock, so the invalidation of names ends only after its call (posix-differences.md). */
+static bool is_in_gap_of_claim(const struct reading *r, int error)
+{
+    if (!r->holds_claim || !has_late_notice(r))
+        return false;
+    return error || r->question == QUESTION_STAT;
+}
+
+static bool is_excepted(const struct reading *r, int error, struct facts answer, int64_t floor_rev)
+{
+    if (is_uncommitted(r, error, answer, floor_rev))
+        return accept_as(EXCEPTION_UNCOMMITTED);
+    if (r->question == QUESTION_LIST && !error && !answer.children && had_existence(r->path, false, floor_rev))
+        return accept_as(EXCEPTION_REMOVED_DIRECTORY);
+    if (!error && is_offline_listing(r, answer, floor_rev))
+        return accept_as(EXCEPTION_OFFLINE_LISTING);
+    if (is_in_gap_of_claim(r, error) && find_version(r, r->path, r->shown_rev, error, answer))
+        return accept_as(EXCEPTION_GAP_OF_CLAIM);
+    if (is_from_source(r, error, answer))
+        return accept_as(EXCEPTION_MOVED_CACHE);
+    if (is_of_replaced_file(r, error, answer))
+        return accept_as(EXCEPTION_REPLACED_FILE);
+    return follows_local_rename(r) && accept_as(EXCEPTION_LOCAL_RENAME);
+}
+
+/* As on a disk, a descriptor stays readable after a chmod, and gets what is written later. The chmod may even overtake its open. */
+static bool is_newer_than_open(const struct reading *r, struct facts answer)
+{
+    const struct version *v = find_version(r, r->path, 0, 0, answer);
+
+    if (!v || v->rev <= r->begun_rev)
+        return false;
+    return (v->rev > r->opened_rev || !(v[-1].facts.mode & S_IROTH)) && accept_as(EXCEPTION_OPEN_BEFORE_CHMOD);
+}
+
+/* ---- reads ---- */
+
+void rules_begin_reading(struct reading *r)
+{
+    r->shown_rev = all.shown_revs[r->path][r->question];
+    r->written_rev = all.written_revs[r->path];
+    r->begun_rev = history_revision();
+    r->renames_ended = all.renames_ended;
+    r->begun_ns = world.now_ns;
+    r->notices_done = notifier_is_done(device_mount()->teller.notifier, device_mount()->teller.last) ? device_mount()->teller.last : 0;
+}
+
+void rules_judge_error(const char *call, int error)
+{
+    bool is_of_outage = error == ETIMEDOUT || error == EHOSTUNREACH || error == ENOLCK;
+
+    world.totals.failed_calls++;
+    if (!all.expects_convergence && is_of_outage && world.plan.has_faults)
+        return;
+    if (!all.expects_convergence && error == ESTALE && accept_as(EXCEPTION_STALE_NAME))
+        return;
+    world_alarm("error: %s failed with %s", call, strerrorname_np(error));
+}
+
+static int64_t find_floor_rev(const struct reading *r)
+{
+    int64_t rev = r->shown_rev > r->written_rev ? r->shown_rev : r->written_rev;
+
+    if (all.expects_convergence)
+        return r->begun_rev;
+    return r->held_rev > rev ? r->held_rev : rev;
+}
+
+static const char *name_broken_rule(const struct reading *r, int error, struct facts answer)
+{
+    if (!find_version(r, r->path, 0, error, answer))
+        return "never true";
+    if (!find_version(r, r->path, r->held_rev, error, answer))
+        return "holder";
+    if (!find_version(r, r->path, r->written_rev, error, answer))
+        return "own write";
+    return find_version(r, r->path, r->shown_rev, error, answer) ? "convergence" : "going back";
+}
+
+void rules_judge(const struct reading *r, int error, struct facts answer)
+{
+    int64_t floor_rev = find_floor_rev(r), *shown_rev = &all.shown_revs[r->path][r->question];
+    const struct version *v;
+
+    if (error && error != ENOENT && !(error == EACCES && r->is_by_stranger)) {
+        rules_judge_error(question_names[r->question], error);
+        return;
+    }
+    world.totals.judged++;
+    world.totals.held_reads += r->held_rev > 0;
+    world.totals.offline_reads += link_get_state() != LINK_UP;
+    if (r->is_by_stranger && r->question == QUESTION_READ && !error && answer.size && !was_public(r, answer) &&
+        !is_newer_than_open(r, answer))
+        object("secret", r, error, answer, 0);
+    v = find_version(r, r->path, floor_rev, error, answer);
+    if (!v && !is_excepted(r, error, answer, floor_rev))
+        object(name_broken_rule(r, error, answer), r, error, answer, floor_rev);
+    if (v && r->path == PATH_LOG && r->question == QUESTION_READ && v->rev > *shown_rev)
+        all.log_size = answer.size;
+    /* An answer that an exception would accept may fit a newer version by chance. */
+    if (v && v->rev > *shown_rev && !follows_local_rename(r) && !is_uncommitted(r, error, answer, floor_rev))
+        *shown_rev = v->rev;
+}
+
+/* ---- writes ---- */
+
+void rules_begin_writing(struct writing *w)
+{
+    w->begun_rev = history_revision();
+    all.renames_begun += w->is_rename;
+    if (w->size)
+        all.written_sizes[all.next_size++ % WRITTEN_SIZES] = w->size;
+    for (enum path p = 0; p < PATH_COUNT; p++)
+        all.openings[p] += w->is_opening && w->paths >> p & 1;
+}
+
+/* The write is that version or a later one. */
+static void raise_written_rev(enum path p, int64_t begun_rev)
+{
+    size_t count;
+    const struct version *versions = history_versions(p, &count);
+    int64_t rev = 0;
+
+    for (size_t at = count; at-- > 0 && versions[at].rev > begun_rev;)
+        if (versions[at].is_by_mount)
+            rev = versions[at].rev;
+    if (rev > all.written_revs[p])
+        all.written_revs[p] = rev;
+}
+
+static enum path find_counterpart(enum path p, enum path from, enum path to)
+{
+    enum path other = p == from || path_rows[p].parent == from ? to : from;
+
+    if (p == from || p == to)
+        return other;
+    for (enum path child = 0; child < PATH_COUNT; child++)
+        if (path_rows[child].parent == other && strcmp(path_rows[child].name, path_rows[p].name) == 0)
+            return child;
+    return p;
+}
+
+void rules_end_writing(const struct writing *w, int error)
+{
+    all.renames_ended += w->is_rename;
+    world.totals.judged += !error;
+    for (enum path p = 0; p < PATH_COUNT; p++) {
+        if (!(w->paths >> p & 1))
+            continue;
+        if (!error)
+            raise_written_rev(p, w->begun_rev);
+        if (w->is_rename && !error)
+            all.moves[p] = (struct move){find_counterpart(p, w->from, w->to), w->begun_rev, history_revision()};
+        if (w->is_opening) {
+            all.openings[p]--;
+            all.opened_ns[p] = world.now_ns + (error == ETIMEDOUT || error == EHOSTUNREACH ? FAILED_CLOSING_NS : 0);
+        }
+    }
+    if (error && error != ENOENT && error != EEXIST && error != ENOTEMPTY && error != EINTR && !(error == EBUSY && w->is_rename))
+        rules_judge_error("a change", error);
+}
+
+void rules_note_append(unsigned number, bool is_acknowledged)
+{
+    all.appends = mem_grow(all.appends, &all.append_cap, all.append_count + 1, sizeof *all.appends);
+    all.appends[all.append_count++] = (struct append){number, is_acknowledged};
+}
+
+void rules_judge_log(struct slice content)
+{
+    for (const struct append *a = all.appends; a < all.appends + all.append_count; a++) {
+        char start[16];
+        size_t len = (size_t)snprintf(start, sizeof start, "<%u>", a->number);
+        const uint8_t *first = memmem(content.data, content.len, start, len);
+
+        if (!first && a->is_acknowledged)
+            world_alarm("append: the log lacks the acknowledged record %u", a->number);
+        if (first && memmem(first + 1, content.len - (size_t)(first + 1 - content.data), start, len))
+            world_alarm("append: the log has record %u twice", a->number);
+    }
+}
