@@ -1,0 +1,384 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "tests/mountsim/others.h"
+
+#include "common/array.h"
+#include "common/cleanup.h"
+#include "fsd/inode/dir_identity.h"
+#include "fskeys/attributes.h"
+#include "fskeys/request.h"
+#include "fskeys/wait_queue.h"
+#include "proto/wire.h"
+#include "tests/mountsim/contents.h"
+#include "tests/mountsim/history.h"
+#include "tests/mountsim/link.h"
+#include "tests/mountsim/store.h"
+#include "tests/mountsim/task.h"
+
+#define PATH_COMPACT "/etcdserverpb.KV/Compact"
+#define PATH_GRANT "/etcdserverpb.Lease/LeaseGrant"
+#define LEASE_ID 7 /* of the other machine's locks */
+#define LEASE_SECONDS 100000
+#define PAUSE_NS_MAX (50 * NS_PER_MS)
+#define CHANGES_UNDER_LOCK_MAX 3u
+enum { FIELD_CREATE_REV = 1, FIELD_MODE = 2, FIELD_FILE_ID = 9 }; /* of proto/attributes.proto */
+
+/* A path with what the store has of it. */
+struct stored {
+    enum path path;
+    struct buf key, value;
+    int64_t create_rev; /* 0: it has no key */
+    mode_t mode;
+    uint64_t file_id;
+};
+
+static int64_t release_revs[LOCK_KINDS];
+
+/* ---- keys ---- */
+
+static void stored_fini(struct stored *s)
+{
+    buf_fini(&s->key);
+    buf_fini(&s->value);
+}
+
+static struct stored read_stored(enum path p)
+{
+    struct stored s = {.path = p, .mode = history_newest(p).mode};
+    CLEANUP(buf_fini) struct buf name = {0};
+    CLEANUP(arena_fini) struct arena arena;
+    struct attributes a;
+    struct mvcc_kv kv;
+
+    arena_init(&arena);
+    path_key(p, &s.key);
+    if (mvcc_get(store_keys(), buf_slice(&s.key), 0, true, &kv) != ST_OK)
+        return s;
+    s.create_rev = kv.create_rev;
+    buf_append_slice(&s.value, kv.value);
+    attributes_key(false, buf_slice(&s.key), &name);
+    if (mvcc_get(store_keys(), buf_slice(&name), 0, true, &kv) != ST_OK)
+        return s;
+    attributes_read(&a, &(Mvccpb__KeyValue){.value = {kv.value.len, (uint8_t *)(uintptr_t)kv.value.data}, .mod_revision = kv.mod_rev}, 0,
+                    &arena);
+    s.file_id = attributes_id_of(&a, s.create_rev);
+    return s;
+}
+
+static struct stored draw_file(void)
+{
+    return read_stored((enum path)draw(ORDINARY_FILES));
+}
+
+static void put(struct buf *txn, struct slice key, struct slice value)
+{
+    txn_put(txn, TXN_THEN, key, value, 0);
+}
+
+static void erase(struct buf *txn, struct slice key)
+{
+    txn_delete(txn, TXN_THEN, key, slice_of(NULL, 0));
+}
+
+static void put_attributes(struct buf *txn, const struct stored *file, mode_t mode, uint64_t file_id)
+{
+    CLEANUP(buf_fini) struct buf name = {0}, message = {0};
+
+    attributes_key(false, buf_slice(&file->key), &name);
+    if (mode == FILE_MODE_DEFAULT && !file_id) {
+        erase(txn, buf_slice(&name));
+        return;
+    }
+    wire_int(&message, FIELD_CREATE_REV, file->create_rev);
+    wire_uint(&message, FIELD_MODE, S_IFREG | mode);
+    if (file_id) {
+        wire_tag(&message, FIELD_FILE_ID, WIRE_FIXED64);
+        put_le64(buf_reserve(&message, sizeof file_id), file_id);
+        buf_commit(&message, sizeof file_id);
+    }
+    put(txn, buf_slice(&name), buf_slice(&message));
+}
+
+static void put_stamp(struct buf *txn, enum path dir, bool is_made)
+{
+    CLEANUP(buf_fini) struct buf prefix = {0}, name = {0};
+
+    path_key(dir, &prefix);
+    attributes_stamp_key(buf_slice(&prefix), &name);
+    put(txn, buf_slice(&name), dir_stamp_value(is_made));
+}
+
+static void put_new_content(struct buf *txn, const struct stored *file)
+{
+    CLEANUP(buf_fini) struct buf content = {0};
+
+    content_append_new(&content, true);
+    put(txn, buf_slice(&file->key), buf_slice(&content));
+}
+
+/* A mount keeps the directory whose last file it removes. */
+static void keep_directory(struct buf *txn, enum path file)
+{
+    CLEANUP(stored_fini) struct stored dir = read_stored(path_rows[file].parent);
+
+    if (dir.path != PATH_TOP && !dir.create_rev && history_newest(dir.path).children == 1u << file)
+        put(txn, buf_slice(&dir.key), slice_of(NULL, 0));
+}
+
+static void erase_file(struct buf *txn, const struct stored *file)
+{
+    erase(txn, buf_slice(&file->key));
+    put_attributes(txn, file, FILE_MODE_DEFAULT, 0);
+}
+
+static void erase_directory(struct buf *txn, const struct stored *dir)
+{
+    CLEANUP(buf_fini) struct buf name = {0};
+
+    erase(txn, buf_slice(&dir->key));
+    attributes_key(true, buf_slice(&dir->key), &name);
+    erase(txn, buf_slice(&name));
+    attributes_stamp_key(buf_slice(&dir->key), &name);
+    erase(txn, buf_slice(&name));
+    put_stamp(txn, PATH_TOP, false);
+}
+
+static void add_directory(struct buf *txn, const struct stored *dir)
+{
+    put(txn, buf_slice(&dir->key), slice_of(NULL, 0));
+    put_stamp(txn, dir->path, true);
+    put_stamp(txn, PATH_TOP, false);
+}
+
+/* ---- changes: each fills in a transaction, or leaves it empty if it is not possible now ---- */
+
+static void etcd_put(struct buf *txn)
+{
+    CLEANUP(stored_fini) struct stored file = draw_file();
+
+    put_new_content(txn, &file);
+}
+
+static void etcd_delete(struct buf *txn)
+{
+    CLEANUP(stored_fini) struct stored file = draw_file();
+
+    if (file.create_rev)
+        erase(txn, buf_slice(&file.key));
+}
+
+static void publish(struct buf *txn)
+{
+    CLEANUP(stored_fini) struct stored file = draw_file();
+    mode_t mode = draw_mode();
+
+    put_new_content(txn, &file);
+    if (mode != file.mode)
+        put_attributes(txn, &file, mode, file.file_id);
+    if (!file.create_rev)
+        put_stamp(txn, path_rows[file.path].parent, !history_newest(path_rows[file.path].parent).exists);
+}
+
+static void change_mode(struct buf *txn)
+{
+    CLEANUP(stored_fini) struct stored file = draw_file();
+
+    if (file.create_rev)
+        put_attributes(txn, &file, file.mode ^ 044, file.file_id);
+}
+
+static void append(struct buf *txn)
+{
+    CLEANUP(stored_fini) struct stored log = read_stored(PATH_LOG);
+
+    content_append_new(&log.value, false);
+    put(txn, buf_slice(&log.key), buf_slice(&log.value));
+}
+
+static void unlink_file(struct buf *txn)
+{
+    CLEANUP(stored_fini) struct stored file = draw_file();
+
+    if (!file.create_rev)
+        return;
+    erase_file(txn, &file);
+    keep_directory(txn, file.path);
+    put_stamp(txn, path_rows[file.path].parent, false);
+}
+
+static void put_moved(struct buf *txn, const struct stored *from, const struct stored *to)
+{
+    put(txn, buf_slice(&to->key), buf_slice(&from->value));
+    put_attributes(txn, to, from->mode, to->create_rev ? attributes_new_id() : 0);
+}
+
+static void move_file(struct buf *txn, bool exchanges)
+{
+    CLEANUP(stored_fini) struct stored from = draw_file(), to = draw_file();
+    enum path from_dir = path_rows[from.path].parent, to_dir = path_rows[to.path].parent;
+
+    if (from.path == to.path || !from.create_rev || !history_newest(exchanges ? to.path : to_dir).exists)
+        return;
+    put_moved(txn, &from, &to);
+    if (exchanges)
+        put_moved(txn, &to, &from);
+    else
+        erase_file(txn, &from);
+    put_stamp(txn, from_dir, false);
+    if (to_dir == from_dir)
+        return;
+    put_stamp(txn, to_dir, false);
+    if (!exchanges)
+        keep_directory(txn, from.path);
+}
+
+static void rename_file(struct buf *txn)
+{
+    move_file(txn, false);
+}
+
+static void exchange_files(struct buf *txn)
+{
+    move_file(txn, true);
+}
+
+static void make_or_remove_directory(struct buf *txn)
+{
+    CLEANUP(stored_fini) struct stored dir = read_stored(draw_chance(50) ? PATH_D : PATH_E);
+
+    if (!history_newest(dir.path).exists)
+        add_directory(txn, &dir);
+    else if (!history_newest(dir.path).children)
+        erase_directory(txn, &dir);
+}
+
+/* ---- drawing and sending ---- */
+
+static const struct {
+    const char *name;
+    void (*build_fn)(struct buf *txn);
+} changes[] = {
+    {"put", etcd_put},       {"delete", etcd_delete},      {"publish", publish},
+    {"chmod", change_mode},  {"append", append},           {"unlink", unlink_file},
+    {"rename", rename_file}, {"exchange", exchange_files}, {"mkdir or rmdir", make_or_remove_directory},
+};
+static unsigned weights[COUNT_OF(changes)];
+
+/* A change is built from the store's keys, so no request of the mount may come in between. */
+static void await_store(void)
+{
+    while (link_awaits_store())
+        task_sleep(NS_PER_MICROSECOND);
+}
+
+static void send_txn(const char *name, struct buf *txn)
+{
+    if (!buf_len(txn))
+        return;
+    TRACE("another client: %s", name);
+    store_call_now(PATH_TXN, buf_slice(txn));
+    buf_clear(txn);
+}
+
+void others_init(void)
+{
+    CLEANUP(buf_fini) struct buf txn = {0};
+
+    for (size_t i = 0; i < COUNT_OF(changes); i++)
+        weights[i] = draw_chance(70) ? 1 + draw(4) : 0;
+    weights[draw(COUNT_OF(changes))]++;
+    wire_int(&txn, 1, LEASE_SECONDS);
+    wire_int(&txn, 2, LEASE_ID);
+    store_call_now(PATH_GRANT, buf_slice(&txn));
+    buf_clear(&txn);
+    put(&txn, slice_of_text(PREFIX "lock"), slice_of(NULL, 0));
+    put(&txn, slice_of_text(PREFIX "log"), slice_of_text("log"));
+    send_txn("the first files", &txn);
+    for (unsigned i = 0; i < ORDINARY_FILES; i++) {
+        changes[i ? 2 : COUNT_OF(changes) - 1].build_fn(&txn);
+        send_txn("the first files", &txn);
+    }
+}
+
+void others_change(void)
+{
+    CLEANUP(buf_fini) struct buf txn = {0};
+    unsigned which = draw_weighted(weights, COUNT_OF(changes));
+
+    await_store();
+    changes[which].build_fn(&txn);
+    send_txn(changes[which].name, &txn);
+}
+
+void others_compact(void)
+{
+    CLEANUP(buf_fini) struct buf request = {0};
+
+    await_store();
+    put(&request, slice_of_text("/outside"), slice_of(NULL, 0));
+    send_txn("a put outside the mount, and a compaction", &request);
+    wire_int(&request, 1, history_revision() - draw(2));
+    store_call_now(PATH_COMPACT, buf_slice(&request));
+}
+
+/* ---- locks ---- */
+
+/* Builds the transactions that take and release a lock, or none if the lock is taken. */
+static void build_lock(enum lock_kind kind, struct buf *ret_take, struct buf *ret_release)
+{
+    CLEANUP(stored_fini) struct stored claim = read_stored(PATH_CLAIM);
+    CLEANUP(buf_fini) struct buf prefix = {0}, end = {0}, key = {0}, value = {0};
+    CLEANUP(ranges_fini) struct ranges ranges = {0};
+    struct mvcc_span queue;
+
+    if (kind == LOCK_MKDIR && !claim.create_rev) {
+        add_directory(ret_take, &claim);
+        erase_directory(ret_release, &claim);
+    }
+    wait_queue_prefix(slice_of_text(PREFIX "lock"), kind == LOCK_FCNTL, &prefix);
+    buf_append_slice(&end, buf_slice(&prefix));
+    buf_append_byte(&end, UINT8_MAX);
+    queue = mvcc_span_of(buf_slice(&prefix), buf_slice(&end));
+    if (kind == LOCK_MKDIR || mvcc_count(store_keys(), &queue))
+        return;
+    wait_queue_entry_key(buf_slice(&prefix), 1, 1, (uint64_t)history_revision(), &key);
+    ranges_set(&ranges, &ALL_BYTES(RANGE_EXCLUSIVE));
+    wait_queue_entry_value(&ranges, false, &value);
+    txn_put(ret_take, TXN_THEN, buf_slice(&key), buf_slice(&value), LEASE_ID);
+    erase(ret_release, buf_slice(&key));
+}
+
+void others_change_under_lock(enum lock_kind kind)
+{
+    CLEANUP(buf_fini) struct buf take = {0}, release = {0};
+
+    await_store();
+    build_lock(kind, &take, &release);
+    if (!buf_len(&take))
+        return;
+    send_txn("lock", &take);
+    for (unsigned left = 1 + draw(CHANGES_UNDER_LOCK_MAX); left; left--) {
+        task_sleep(draw_time_ns(NS_PER_MS / 10, PAUSE_NS_MAX));
+        others_change();
+    }
+    task_sleep(draw_time_ns(NS_PER_MS / 10, PAUSE_NS_MAX));
+    await_store();
+    send_txn("unlock", &release);
+    release_revs[kind] = history_revision();
+}
+
+void others_break_claim(void)
+{
+    CLEANUP(buf_fini) struct buf txn = {0};
+    CLEANUP(stored_fini) struct stored claim = {0};
+
+    await_store();
+    claim = read_stored(PATH_CLAIM);
+    if (claim.create_rev)
+        erase_directory(&txn, &claim);
+    send_txn("rmdir of an abandoned claim", &txn);
+}
+
+int64_t others_release_rev(enum lock_kind kind)
+{
+    return release_revs[kind];
+}

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The other machines and etcd clients. Each of their changes is one request, in the format that a mount, raftctl or etcdctl would send. */
+#ifndef TESTS_MOUNTSIM_OTHERS_H
+#define TESTS_MOUNTSIM_OTHERS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum lock_kind { LOCK_FLOCK, LOCK_FCNTL, LOCK_MKDIR, LOCK_KINDS };
+
+/* Draws the kinds of this seed's changes, and creates the first files. */
+void others_init(void);
+/* These run on a task. */
+void others_change(void);
+/* Takes the lock if it is free, changes some files, and releases it. */
+void others_change_under_lock(enum lock_kind kind);
+void others_compact(void);
+/* Removes the directory of the mkdir lock, which a failed call of the mount has left. */
+void others_break_claim(void);
+/* Returns the revision in which another machine last released that lock, or 0. */
+int64_t others_release_rev(enum lock_kind kind);
+
+#endif
