@@ -96,6 +96,7 @@ check-threads: $(filter-out %.py,$(threaded_tests))
 
 include tests/bench/local.mk
 include tests/generator/local.mk
+include tests/mountsim/local.mk
 include tests/packages/local.mk
 include tests/scenarios/local.mk
 
