@@ -242,7 +242,7 @@ misuse: raftd/raftd
 # In a build with --enable-planted-bugs: how long each of them lives.
 HUNT_SECONDS = 600
 planted-bugs: all tests/sim/test_sim test_alone test_cluster_version test_compact test_compare test_generator test_lease_expiry test_live_size \
-	test_membership test_mvcc_damage test_mvcc_transfer test_raft_flow test_raft_lost_log test_raft_partition test_raft_snapshot \
+	test_membership test_mountsim test_mvcc_damage test_mvcc_transfer test_raft_flow test_raft_lost_log test_raft_partition test_raft_snapshot \
 	test_rollback test_snapshot test_snapshot_trust tests/scenarios/run
 	$(srcdir)/tests/sim/hunt tests/sim/test_sim $(HUNT_SECONDS)
 .PHONY: planted-bugs
