@@ -183,12 +183,12 @@ static void run_mount(const char *dir)
     struct mount_conf conf;
     struct error error = {0};
 
+    buf_printf(&more, "%s%s", world.plan.has_strangers ? ",allow_other" : "", draw_chance(50) ? ",timeout=2" : "");
+    TRACE("mount -o %s%s", world.plan.has_keep ? "keep" : "rw", buf_text(&more)); /* without the path, which differs between runs */
     if (world.plan.has_keep)
         buf_printf(&more, ",keep=%s/keep", dir);
-    buf_printf(&more, "%s%s", world.plan.has_strangers ? ",allow_other" : "", draw_chance(50) ? ",timeout=2" : "");
     snprintf(options, sizeof options, "prefix=" PREFIX ",wait=60%s", buf_text(&more));
     snprintf(mount_point, sizeof mount_point, "%s", dir);
-    TRACE("mount -o %s", options);
     if (mount_parse(&conf, sizeof words / sizeof *words, words, &error) != ST_OK || mount_run(&conf, -1, &error) != ST_OK)
         world_alarm("error: cannot mount: %s", error.text);
     caches_fini();

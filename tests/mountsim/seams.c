@@ -60,7 +60,7 @@ void __wrap_log_write(enum log_level level, const char *event, const char *forma
     va_start(args, format);
     vsnprintf(line, sizeof line, format, args);
     va_end(args);
-    TRACE("    %s: %s", event, line);
+    TRACE("    %s: %.*s", event, (int)strcspn(line, "="), line); /* its fields can have paths, which differ between runs */
 }
 
 WRAP(enum status, socket_connect_start, const struct sockaddr_storage *address, socklen_t len, int *ret_fd, struct error *ret_error)

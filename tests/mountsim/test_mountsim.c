@@ -21,6 +21,7 @@
 #include "tests/unit/temp_dir.h"
 
 #define QUICK_SEEDS 300u
+#define REPLAYED_SEEDS 5u
 #define TRACE_LINES 60u
 #define READ_BYTES 65536u
 
@@ -177,7 +178,7 @@ int main(int argc, char **argv)
     print_totals(&sum, seeds, alarms);
     if (alarms)
         printf("to see the whole trace: %s -v SEED\n", argv[0]);
-    else
-        check_replay(s.first, shared);
+    for (uint64_t n = 0; !alarms && n < seeds && n < REPLAYED_SEEDS; n++)
+        check_replay(s.first + n, shared);
     return alarms > 0;
 }

@@ -56,6 +56,7 @@ def test_an_open_is_refused_if_the_new_mode_equals_one_that_a_deleted_file_has_l
         keys.put(b"f", b"public" * 20_000)  # a listing brings only the size, so the open has to read the file
         mount.wait_idle()
         assert os.listdir(mount.path) == ["f"]
+        there.wait_idle()
         link.passes = "nothing"
         sh("chmod 600 f; echo secret >f", cwd=there.path)
         assert "secret" not in run_as_user(mount, "cat f")
