@@ -4,7 +4,6 @@
 #include "common/cleanup.h"
 #include "common/planted.h"
 #include "fskeys/call.h"
-#include "fskeys/ns.h"
 #include "fskeys/request.h"
 #include "proto/attributes.h"
 #include "proto/attributes.pb-c.h"
@@ -34,12 +33,19 @@ static bool lacks_found_content(const struct offline_tree *t, const Etcdserverpb
     return offline_tree_mod_rev(t, slice_of(kv->key.data, kv->key.len)) < kv->mod_revision;
 }
 
+/* A stamp shows that a directory has outlived the removal of a name, although the tree may have no other key in it. */
 static void note_put(struct shown_names *names, struct slice key, int64_t rev)
 {
     CLEANUP(buf_fini) struct buf owner = {0};
+    struct slice directory, component;
 
-    if (attributes_owner_key(key, &owner) && !slice_ends_with_slash(buf_slice(&owner)))
+    if (attributes_stamp_owner(key, &directory, &component)) {
+        buf_append_slice(&owner, directory);
+        buf_append_slice(&owner, component);
         key = buf_slice(&owner);
+    } else if (attributes_owner_key(key, &owner) && !slice_ends_with_slash(buf_slice(&owner))) {
+        key = buf_slice(&owner);
+    }
     if (key.len && key.data[0])
         shown_names_note(names, key, (struct shown){.existed_rev = rev, .changed_rev = slice_ends_with_slash(key) ? 0 : rev});
 }
@@ -56,11 +62,8 @@ static void note_step(struct shown_names *names, const Etcdserverpb__RequestOp *
     } else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE) {
         struct slice key = slice_of(op->request_delete_range->key.data, op->request_delete_range->key.len);
 
-        if (!key.len || !key.data[0])
-            return;
-        shown_names_note(names, key, (struct shown){.absent_rev = rev});
-        if (!op->request_delete_range->range_end.len && !slice_ends_with_slash(key)) /* the tree may have no other key in it */
-            shown_names_note(names, ns_parent(key, slice_of(key.data, 0)), (struct shown){.existed_rev = rev});
+        if (key.len && key.data[0])
+            shown_names_note(names, key, (struct shown){.absent_rev = rev});
     }
 }
 

@@ -12,6 +12,7 @@ import servers
 from access.half_watch import HalfWatch
 from access.local_users import run_as_user
 from conftest import ETCD, read, refusal, sh, wait_until, write
+from file_calls import exchange
 from gateway import Gateway
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
@@ -250,3 +251,19 @@ def test_an_outage_between_two_pages_ends_a_listing_with_the_offline_cache(link,
             listing = pool.submit(list, entries)
             wait_until("the second page is requested", lambda: sum(call.endswith("KV/Txn") for call in link.calls) == 2)
         assert len(during_outage(link, mount, clock, listing.result)) == len(names)
+
+
+@pytest.mark.parametrize("store", ["etcd"], indirect=True)
+def test_an_outage_lists_no_directory_that_an_exchange_has_moved_away(link, there, mount_on, tmp_path, clock):
+    """On etcd, an exchange deletes the old keys one by one."""
+    sh("mkdir -p app/sub new; echo 1 >app/sub/f; echo 2 >new/g", cwd=there.path)
+    mount = mount_on(None, f"keep={tmp_path}", source=link.url, clock=clock)
+    mount.wait_idle()
+    with link.refusing("Watch/Watch", UNAVAILABLE, "no watch"), concurrent.futures.ThreadPoolExecutor(1) as pool:
+        link.cut()
+        wait_until("the watch is down", lambda: "watch" in mount.pending() and os.listdir(mount.linearizable("app")))
+        moving = pool.submit(exchange, mount, "app", "new")
+        wait_until("the store has exchanged them", lambda: os.path.exists(there.linearizable("app/g")))
+        wait_until("the rename stops waiting for its events", lambda: moving.done() or clock.advance(0.1))
+        moving.result()
+        assert during_outage(link, mount, clock, lambda: os.listdir(mount.at("app")), heals=False) == ["g"]
