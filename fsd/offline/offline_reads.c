@@ -178,6 +178,15 @@ bool offline_reads_reject_file(struct op *op)
     return is_named_file(op->ino) && offline_reads_reject_name(op, ino_key(op->ino), slice_of(NULL, 0));
 }
 
+/* Below .revisions/, the mount's own writes must not show in a revision that precedes them. */
+int64_t offline_reads_served_rev(const struct op *op, const struct offline_tree *t)
+{
+    const struct ino *i = op->parent ? op->parent : op->ino;
+    bool names_revision = i && (i->view == VIEW_REVISIONS || i->view->rev);
+
+    return names_revision && t->rev > t->whole_rev ? t->rev : op->listing.page_rev;
+}
+
 /* ---- listings ---- */
 
 bool offline_reads_reject_listing(struct op *op)

@@ -10,6 +10,7 @@
 #define FSD_OFFLINE_OFFLINE_READS_H
 
 #include "fsd/client/op.h"
+#include "fsd/offline/offline_tree.h"
 
 /* Records that a program has learned of this revision of a file. */
 void offline_reads_note_file(struct fs *fs, struct slice key, int64_t rev);
@@ -35,5 +36,7 @@ bool offline_reads_reject_file(struct op *op);
 bool offline_reads_reject_listing(struct op *op);
 /* Returns whether the cache has served a later page of a listing that has another revision, which must then start again. */
 bool offline_reads_reject_page(const struct op *op);
+/* Returns the revision that op's request may name, and that the cache's response gets; 0: that of the tree. */
+int64_t offline_reads_served_rev(const struct op *op, const struct offline_tree *t);
 
 #endif

@@ -267,3 +267,13 @@ def test_an_outage_lists_no_directory_that_an_exchange_has_moved_away(link, ther
         wait_until("the rename stops waiting for its events", lambda: moving.done() or clock.advance(0.1))
         moving.result()
         assert during_outage(link, mount, clock, lambda: os.listdir(mount.at("app")), heals=False) == ["g"]
+
+
+def test_an_outage_shows_no_later_write_in_an_earlier_revision(link, lagging, clock):
+    """The mount would cache it for ever."""
+    with clock.slowed(SLOWDOWN):
+        before = os.readlink(lagging.at(".revisions/current"))
+        write(lagging.at("public"), b"new")
+    found = during_outage(link, lagging, clock, lambda: sh(f"cat .revisions/{{current,{before}}}/public; true", cwd=lagging.path))
+    assert found.stdout in ("new", "newhello\n")
+    assert read(lagging.at(".revisions", before, "public")) == b"hello\n"
