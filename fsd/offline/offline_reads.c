@@ -3,6 +3,7 @@
 
 #include "common/cleanup.h"
 #include "common/planted.h"
+#include "fsd/cache/torn.h"
 #include "fsd/client/process.h"
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_cache.h"
@@ -45,7 +46,7 @@ static int64_t find_attributes_rev(const struct offline_tree *t, struct slice ke
     return offline_tree_mod_rev(t, buf_slice(&name));
 }
 
-/* A chmod to the default mode deletes the attribute key, so no mod revision shows that change. */
+/* No mod revision shows that another client has deleted the attribute key, which restores the default mode. */
 static bool has_lost_attributes(const struct fs *fs, const struct ino *i)
 {
     const struct offline_tree *t = offline_cache_tree(fs);
@@ -156,6 +157,18 @@ static bool is_too_old(const struct fs *fs, struct slice key, int64_t claim_rev)
     return (would_go_back(fs, key) && !PLANTED(offline_cache_goes_back)) || (claim_rev && may_predate_claim(fs, key, claim_rev));
 }
 
+/* An inode ignores an older response. If it has what was shown, it still serves a stat, and an open if it has the content too. */
+static bool is_file_too_old(struct fs *fs, struct slice key, int64_t claim_rev)
+{
+    const struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key);
+    struct shown s = shown_names_find(offline_cache_names(fs, INT64_MAX), key);
+    bool has_shown = i && i->mod_rev && !torn_is(fs, i) && i->attributes_rev >= s.changed_rev && i->mod_rev > s.absent_rev;
+
+    if (has_shown && i->attributes_rev > offline_cache_tree(fs)->whole_rev && shown_exists(s))
+        return claim_rev && may_predate_claim(fs, key, claim_rev);
+    return is_too_old(fs, key, claim_rev);
+}
+
 bool offline_reads_reject_name(struct op *op, struct slice key, struct slice prefix)
 {
     struct offline_tree *t = offline_cache_tree(op->fs);
@@ -167,7 +180,7 @@ bool offline_reads_reject_name(struct op *op, struct slice key, struct slice pre
     if (prefix.len && has_name(t, prefix, 0))
         op->linearizable = is_too_old(op->fs, prefix, claim_rev);
     else if (key.len && has_name(t, key, 0))
-        op->linearizable = is_too_old(op->fs, prefix, 0) || is_too_old(op->fs, key, claim_rev);
+        op->linearizable = is_too_old(op->fs, prefix, 0) || is_file_too_old(op->fs, key, claim_rev);
     else
         op->linearizable = is_too_old(op->fs, prefix, claim_rev) || is_too_old(op->fs, key, claim_rev);
     return op->linearizable;

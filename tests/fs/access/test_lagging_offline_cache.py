@@ -91,6 +91,7 @@ def test_an_open_of_a_newer_listed_file_does_not_freeze_the_mount(link, lagging,
     write(there.at("public"), content := b"x" * 100_000)
     os.listdir(lagging.path)
     assert os.stat(lagging.at("public")).st_size == len(content)
+    assert during_outage(link, lagging, clock, lambda: os.stat(lagging.at("public")), heals=False).st_size == len(content)
     error = during_outage(link, lagging, clock, lambda: refusal(lambda: read(lagging.at("public"))))
     assert error in (errno.ETIMEDOUT, errno.EHOSTUNREACH)
     assert read(lagging.at("public")) == content
