@@ -8,7 +8,7 @@ build=$(cd "${top_builddir:-.}" && pwd)
 
 # Before you add a setting, check that systemd 239 has it, and that the policy lets init_t make its mounts (init.te).
 KNOWN='After AmbientCapabilities Before CapabilityBoundingSet ConditionPathExists Conflicts DefaultDependencies Description Documentation
-Environment EnvironmentFile ExecReload ExecStart ExecStartPost ExecStartPre ForceUnmount LazyUnmount LimitCORE LockPersonality
+Environment EnvironmentFile ExecReload ExecStart ExecStartPost ExecStartPre ForceUnmount KillMode LazyUnmount LimitCORE LockPersonality
 MemoryDenyWriteExecute NoNewPrivileges Options PrivateDevices PrivateTmp ProtectControlGroups ProtectHome ProtectKernelModules
 ProtectKernelTunables ProtectSystem RemoveIPC Requires RemainAfterExit Restart RestartPreventExitStatus RestartSec RestrictAddressFamilies
 RestrictNamespaces RestrictRealtime RuntimeDirectory StateDirectory StateDirectoryMode SyslogIdentifier SystemCallArchitectures
