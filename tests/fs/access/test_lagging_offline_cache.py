@@ -68,6 +68,22 @@ def test_a_local_chmod_shows_no_earlier_secret(link, lagging, there, clock):
     assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat private"))
 
 
+def test_a_local_chmod_shows_no_earlier_secret_after_a_gap(link, lagging, there, keys, clock):
+    """The new watch is past the missed event, but the offline cache still has the old content."""
+    assert read(lagging.at("private")) == b"secret\n"
+    with clock.slowed(SLOWDOWN):
+        write(there.at("private"), b"hello")
+        os.chmod(lagging.at("private"), 0o644)
+    break_link(link)
+    keys.compact(keys.put(b"missed", b""))
+    with link.holding("KV/Range"):
+        link.passes, link.is_refusing = None, False
+        wait_until("the mount has noticed the gap", lambda: "mount.events_missed" in lagging.log() or clock.advance(0.1))
+        wait_until("the download has begun", lambda: link.calls[-1].endswith("KV/Range") or clock.advance(0.1))
+        break_link(link)
+    assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat private"))
+
+
 def test_a_local_write_gets_no_earlier_mode(link, lagging, there, clock):
     os.chmod(there.at("public"), 0o600)
     write(lagging.linearizable("public"), b"secret")
