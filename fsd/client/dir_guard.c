@@ -2,6 +2,8 @@
 #include "fsd/client/dir_guard.h"
 
 #include "common/cleanup.h"
+#include "common/crc32c.h"
+#include "common/planted.h"
 #include "fsd/client/store.h"
 
 /*
@@ -23,6 +25,24 @@ static bool has_compared_key_changed(const struct dir_keys *compared, const stru
 static bool is_read(const struct op *op)
 {
     return op->call.repeatable;
+}
+
+static uint32_t checksum_of(const struct ino *dir)
+{
+    return crc32c(0, ino_key(dir).data, ino_key(dir).len);
+}
+
+bool dir_guard_parent_has_moved(const struct op *op)
+{
+    const struct op_guard *g = &op->call.guard;
+
+    return g->count && g->dirs[0] == op->parent && g->checksums[0] != checksum_of(op->parent);
+}
+
+/* This mount's exchange gives both directories the same identity, so only the key shows that a request has reached the other one. */
+static bool has_reached_successor(const struct op_guard *g, unsigned n, const struct dir_keys *now)
+{
+    return now->rev >= g->dirs[n]->identity.seen.rev && g->checksums[n] != checksum_of(g->dirs[n]) && !PLANTED(exchange_overtakes_call);
 }
 
 static bool needs_guard(const struct op *op, const struct ino *dir)
@@ -50,6 +70,7 @@ static void guard_directory(struct op *op, struct ino *dir, struct buf *txn)
         return;
     seen = &dir->identity.seen;
     g->compared[g->count] = *seen;
+    g->checksums[g->count] = checksum_of(dir);
     g->dirs[g->count++] = dir;
     attributes_stamp_key(ino_key(dir), &stamp);
     add_ranges(dir, buf_slice(&stamp), TXN_THEN, txn);
@@ -117,6 +138,8 @@ enum status dir_guard_check(struct op *op, Etcdserverpb__TxnResponse *r)
             distrust_path(op->fs, g->dirs[n], now.rev);
             return is_replaced ? ST_STALE : ST_NOT_FOUND;
         }
+        if (!has_written && has_reached_successor(g, n, &now))
+            return ST_STALE;
         dir_identity_update(&g->dirs[n]->identity, &now);
     }
     r->n_responses -= (size_t)DIR_GUARD_RANGES * g->count;
@@ -136,7 +159,7 @@ bool dir_guard_was_outdated(struct op *op, struct slice response)
         return false;
     for (unsigned n = 0; n < g->count; n++) {
         struct dir_keys now = keys_in(g, n, r, r->n_responses - op->call.fences);
-        if (dir_identity_differs(&g->dirs[n]->identity, &now))
+        if (dir_identity_differs(&g->dirs[n]->identity, &now) || has_reached_successor(g, n, &now))
             return false;
         is_outdated |= has_compared_key_changed(&g->compared[n], &now);
         dir_identity_update(&g->dirs[n]->identity, &now);
