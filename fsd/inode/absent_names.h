@@ -28,7 +28,7 @@ typedef void (*absent_name_fn)(void *arg, uint64_t dir_id, struct slice key);
 void absent_names_add(struct absent_names *t, uint64_t dir_id, struct slice key, int64_t rev, int64_t now_ns);
 /* Returns the revision at which the name was absent, or 0 if it has no entry that is younger than ABSENT_NAME_NS. */
 int64_t absent_names_find(const struct absent_names *t, uint64_t dir_id, struct slice key, int64_t now_ns);
-void absent_names_remove(struct absent_names *t, struct slice key);
+void absent_names_remove(struct absent_names *t, uint64_t dir_id, struct slice key);
 /* Calls visit_fn with each key that the kernel may still have at that time. */
 void absent_names_visit(const struct absent_names *t, int64_t now_ns, absent_name_fn visit_fn, void *arg);
 /* Removes and frees all entries. */

@@ -83,14 +83,14 @@ void known_name_note_listing(struct op *op)
         if (!l->children[n].dir)
             continue;
         listed_key(op->parent, l, &l->children[n], &key);
-        absent_names_remove(&op->fs->table.absent, slice_of(buf_slice(&key).data, buf_len(&key) - 1));
+        absent_names_remove(&op->fs->table.absent, op->parent->id, slice_of(buf_slice(&key).data, buf_len(&key) - 1));
     }
 }
 
 void known_name_forget_absent(struct op *op)
 {
     if (op->fs->keeps_absent) /* otherwise the kernel may still have it */
-        absent_names_remove(&op->fs->table.absent, buf_slice(&op->key));
+        absent_names_remove(&op->fs->table.absent, op->parent->id, buf_slice(&op->key));
 }
 
 /* The kernel repeats a system call only once, so its lookups must not give an outdated inode again. */

@@ -266,6 +266,8 @@ def test_a_holder_finds_a_name_that_was_created_unnoticed(proxy, mount, keys, lo
         assert not os.path.exists(mount.at("old/done" if is_renamed else "app/done"))
         if is_renamed:
             os.rename(mount.at("old"), mount.at("app"))
+            os.mkdir(mount.at("old"))
+            assert not os.path.exists(mount.at("old/done"))  # the same key, in another directory
         with missing_changes(proxy, mount, keys):
             keys.put(b"app/done", b"")
         lock(file, fcntl.LOCK_EX)
