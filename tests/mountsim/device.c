@@ -39,26 +39,13 @@ static struct {
     const struct fs *fs;
 } all = {.fds = {-1, -1}};
 
-static const char *const opcode_names[] = {[FUSE_LOOKUP] = "LOOKUP",
-                                           [FUSE_FORGET] = "FORGET",
-                                           [FUSE_GETATTR] = "GETATTR",
-                                           [FUSE_SETATTR] = "SETATTR",
-                                           [FUSE_MKDIR] = "MKDIR",
-                                           [FUSE_UNLINK] = "UNLINK",
-                                           [FUSE_RMDIR] = "RMDIR",
-                                           [FUSE_OPEN] = "OPEN",
-                                           [FUSE_READ] = "READ",
-                                           [FUSE_WRITE] = "WRITE",
-                                           [FUSE_RELEASE] = "RELEASE",
-                                           [FUSE_FLUSH] = "FLUSH",
-                                           [FUSE_INIT] = "INIT",
-                                           [FUSE_OPENDIR] = "OPENDIR",
-                                           [FUSE_RELEASEDIR] = "RELEASEDIR",
-                                           [FUSE_SETLKW] = "SETLKW",
-                                           [FUSE_CREATE] = "CREATE",
-                                           [FUSE_RENAME2] = "RENAME",
-                                           [FUSE_READDIRPLUS] = "READDIRPLUS",
-                                           [FUSE_INTERRUPT] = "INTERRUPT"};
+static const char *const opcode_names[] = {
+    [FUSE_LOOKUP] = "LOOKUP",      [FUSE_FORGET] = "FORGET",   [FUSE_GETATTR] = "GETATTR", [FUSE_SETATTR] = "SETATTR",
+    [FUSE_MKDIR] = "MKDIR",        [FUSE_SYMLINK] = "SYMLINK", [FUSE_UNLINK] = "UNLINK",   [FUSE_RMDIR] = "RMDIR",
+    [FUSE_OPEN] = "OPEN",          [FUSE_READ] = "READ",       [FUSE_WRITE] = "WRITE",     [FUSE_RELEASE] = "RELEASE",
+    [FUSE_FLUSH] = "FLUSH",        [FUSE_INIT] = "INIT",       [FUSE_OPENDIR] = "OPENDIR", [FUSE_RELEASEDIR] = "RELEASEDIR",
+    [FUSE_SETLKW] = "SETLKW",      [FUSE_CREATE] = "CREATE",   [FUSE_RENAME2] = "RENAME",  [FUSE_READDIRPLUS] = "READDIRPLUS",
+    [FUSE_INTERRUPT] = "INTERRUPT"};
 
 static void append_name(struct buf *out, const char *name)
 {

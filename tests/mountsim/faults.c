@@ -4,6 +4,7 @@
 #include "tests/mountsim/caches.h"
 #include "tests/mountsim/link.h"
 #include "tests/mountsim/others.h"
+#include "tests/mountsim/store.h"
 #include "tests/mountsim/world.h"
 
 #define CALM_NS_MAX (3 * NS_PER_S)
@@ -46,6 +47,8 @@ void faults_run(int64_t until_ns)
         bool aims_at_download = has_compacted && draw_chance(60);
 
         link_heal(false);
+        if (world.plan.has_replica)
+            store_set_lagging(draw_chance(50));
         if (!aims_at_download)
             task_wait(&aim, world.now_ns + draw_time_ns(100 * NS_PER_MS, CALM_NS_MAX));
         if (draw_chance(10))

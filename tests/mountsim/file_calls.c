@@ -124,6 +124,7 @@ static int create(const struct caller *c, struct path_call *call, struct inode *
     dentry_set(dir, name, i, caches_expiry_ns(out.entry.entry_valid, out.entry.entry_valid_nsec));
     inode_note_changed_directory(dir);
     finish_open(call, i, &out.open);
+    call->file.is_created = true;
     return 0;
 }
 

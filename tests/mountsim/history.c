@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/mountsim/history.h"
 
+#include <string.h>
+
 #include "common/cleanup.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
@@ -10,22 +12,46 @@
 #include "tests/mountsim/world.h"
 
 const struct path_row path_rows[PATH_COUNT] = {
-    [PATH_A] = {"a", "a", PATH_TOP, false},          [PATH_B] = {"b", "b", PATH_TOP, false},
-    [PATH_TMP] = {"tmp", "tmp", PATH_TOP, false},    [PATH_D_A] = {"d/a", "a", PATH_D, false},
-    [PATH_D_B] = {"d/b", "b", PATH_D, false},        [PATH_E_A] = {"e/a", "a", PATH_E, false},
-    [PATH_E_B] = {"e/b", "b", PATH_E, false},        [PATH_LOG] = {"log", "log", PATH_TOP, false},
-    [PATH_LOCK] = {"lock", "lock", PATH_TOP, false}, [PATH_D] = {"d", "d", PATH_TOP, true},
-    [PATH_E] = {"e", "e", PATH_TOP, true},           [PATH_CLAIM] = {"claim", "claim", PATH_TOP, true},
+    [PATH_A] = {"a", "a", PATH_TOP, false},
+    [PATH_B] = {"b", "b", PATH_TOP, false},
+    [PATH_TMP] = {"tmp", "tmp", PATH_TOP, false},
+    [PATH_D_A] = {"d/a", "a", PATH_D, false},
+    [PATH_D_B] = {"d/b", "b", PATH_D, false},
+    [PATH_E_A] = {"e/a", "a", PATH_E, false},
+    [PATH_E_B] = {"e/b", "b", PATH_E, false},
+    [PATH_LOG] = {"log", "log", PATH_TOP, false},
+    [PATH_LOCK] = {"lock", "lock", PATH_TOP, false},
+    [PATH_D] = {"d", "d", PATH_TOP, true},
+    [PATH_E] = {"e", "e", PATH_TOP, true},
+    [PATH_CLAIM] = {"claim", "claim", PATH_TOP, true},
+    [PATH_TOKEN] = {"token", "token", PATH_TOP, false},
     [PATH_TOP] = {"", "", PATH_COUNT, true},
 };
 
 static struct {
-    int64_t rev;
+    int64_t rev, store_rev, restore_rev;
     struct {
         struct version *list;
         size_t count, cap;
     } paths[PATH_COUNT];
 } all;
+
+enum path path_of_claim(void)
+{
+    return world.plan.claim_kind == CLAIM_MKDIR ? PATH_CLAIM : PATH_TOKEN;
+}
+
+enum path path_counterpart(enum path p, enum path from, enum path to)
+{
+    enum path other = p == from || path_rows[p].parent == from ? to : from;
+
+    if (p == from || p == to)
+        return other;
+    for (enum path child = 0; child < PATH_COUNT; child++)
+        if (path_rows[child].parent == other && strcmp(path_rows[child].name, path_rows[p].name) == 0)
+            return child;
+    return p;
+}
 
 void path_key(enum path p, struct buf *ret_key)
 {
@@ -95,15 +121,28 @@ static void add_version(enum path p, struct version v)
 
 void history_record(struct mvcc *store, bool is_by_other_client)
 {
-    while (all.rev < mvcc_revision(store)) {
+    while (all.store_rev < mvcc_revision(store)) {
         struct facts facts[PATH_COUNT];
 
         all.rev++;
+        all.store_rev++;
         for (enum path p = 0; p < PATH_COUNT; p++) {
-            facts[p] = read_facts(store, p, all.rev, facts);
+            facts[p] = read_facts(store, p, all.store_rev, facts);
             add_version(p, (struct version){all.rev, !is_by_other_client, facts[p]});
         }
     }
+}
+
+void history_record_restore(struct mvcc *store)
+{
+    all.store_rev = mvcc_revision(store) - 1;
+    history_record(store, true);
+    all.restore_rev = all.rev;
+}
+
+int64_t history_restore_rev(void)
+{
+    return all.restore_rev;
 }
 
 int64_t history_revision(void)

@@ -19,8 +19,9 @@ enum path {
     PATH_D_B,
     PATH_E_A,
     PATH_E_B,
-    PATH_LOG,  /* only gets appends */
-    PATH_LOCK, /* is only locked */
+    PATH_LOG,   /* only gets appends */
+    PATH_LOCK,  /* only its holder on another machine writes it */
+    PATH_TOKEN, /* a file or link that is taken as a lock */
     PATH_D,
     PATH_E,
     PATH_CLAIM, /* a directory that is taken as a lock */
@@ -51,11 +52,19 @@ struct version {
 
 /* Adds the store's new revisions. It must run before each compaction. */
 void history_record(struct mvcc *store, bool is_by_other_client);
+/* Goes on with a restored store, whose state becomes the next revision. From then on the history's numbers are above the store's. */
+void history_record_restore(struct mvcc *store);
 int64_t history_revision(void);
+/* Returns the revision of the last restore, or 0. */
+int64_t history_restore_rev(void);
 /* Returns the versions of a path, the oldest first. There is at least one. */
 const struct version *history_versions(enum path p, size_t *ret_count);
 struct facts history_newest(enum path p);
 
+/* Returns the path that this seed's programs win as a lock. */
+enum path path_of_claim(void);
+/* Returns where an exchange of the two paths takes p. */
+enum path path_counterpart(enum path p, enum path from, enum path to);
 /* Builds the key of a file, or the prefix of a directory. */
 void path_key(enum path p, struct buf *ret_key);
 uint32_t content_checksum(struct slice content);

@@ -28,6 +28,7 @@
 /* One call of the mount. It lives until both of its ends have ended and its messages have passed. */
 struct relay {
     const struct grpc_method *method;
+    struct grpc_channel *member;
     struct grpc_call *front;   /* NULL: the mount has gone, or has got the status */
     struct grpc_request *back; /* NULL: not begun, or ended */
     bool has_begun;
@@ -54,6 +55,7 @@ static struct {
     enum link_state state, next_state;
     unsigned responses_left; /* until next_state; 0: no break is planned */
     int64_t failed_ns;       /* of the last cut, or the end of the last outage or long delay */
+    int64_t up_ns;           /* when the link was last up, if it is not now */
     bool is_prompt;
 } all;
 
@@ -166,7 +168,7 @@ static void on_request(struct grpc_call *call, struct slice bytes, void *arg)
     (void)arg;
     if (!r) {
         r = mem_zero(sizeof *r);
-        *r = (struct relay){.method = grpc_call_method(call), .front = call, .refs = 1};
+        *r = (struct relay){.method = grpc_call_method(call), .member = store_channel(), .front = call, .refs = 1};
         grpc_call_set_data(call, r);
     }
     if (world.plan.is_etcd) {
@@ -205,9 +207,9 @@ static void pass_request(struct relay *r, struct slice bytes)
         r->refs++;
         all.running_calls += !r->method->client_streams;
         if (r->method->client_streams)
-            r->back = grpc_stream_open(store_channel(), r->method->path, false, on_stream_response, on_store_done, r);
+            r->back = grpc_stream_open(r->member, r->method->path, false, on_stream_response, on_store_done, r);
         else
-            r->back = grpc_unary(store_channel(), r->method->path, bytes, INT64_MAX, on_store_done, r);
+            r->back = grpc_unary(r->member, r->method->path, bytes, INT64_MAX, on_store_done, r);
     }
     if (r->back && r->method->client_streams)
         grpc_stream_send(r->back, bytes);
@@ -237,6 +239,7 @@ static void break_now(void)
 static void pass(const struct message *m)
 {
     world.activity++;
+    store_wake();
     if (m->kind == MESSAGE_REQUEST) {
         pass_request(m->relay, buf_slice(&m->bytes));
     } else if (m->relay->front) {
@@ -276,12 +279,7 @@ int64_t link_run(void)
 
 bool link_is_busy(void)
 {
-    return !TAILQ_EMPTY(&all.messages) || link_awaits_store();
-}
-
-bool link_awaits_store(void)
-{
-    return all.running_calls > 0;
+    return !TAILQ_EMPTY(&all.messages) || all.running_calls > 0;
 }
 
 /* ---- connections and faults ---- */
@@ -335,6 +333,9 @@ void link_cut(void)
         *fd = -1;
     }
     world.activity++;
+    store_wake();
+    store_run();
+    store_draw_member();
 }
 
 void link_set_state(enum link_state state)
@@ -345,6 +346,8 @@ void link_set_state(enum link_state state)
         TRACE("the link is %s", names[state]);
     if (all.state != LINK_UP)
         all.failed_ns = world.now_ns;
+    else
+        all.up_ns = world.now_ns;
     all.state = state;
     if (state == LINK_REFUSED)
         link_cut();
@@ -358,6 +361,11 @@ enum link_state link_get_state(void)
 bool link_has_failed_since(int64_t ns)
 {
     return all.state != LINK_UP || all.failed_ns >= ns;
+}
+
+bool link_is_down_since(int64_t ns)
+{
+    return all.state != LINK_UP && all.up_ns < ns;
 }
 
 void link_break_after(unsigned responses, enum link_state state)

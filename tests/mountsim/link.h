@@ -24,7 +24,9 @@ void link_set_state(enum link_state state);
 enum link_state link_get_state(void);
 /* Returns whether the link has been down, or has delayed a message for long, at any moment since that time. */
 bool link_has_failed_since(int64_t ns);
-/* Closes the connections. A request that is on its way may still be executed. */
+/* Returns whether the link has been down all the time since then. */
+bool link_is_down_since(int64_t ns);
+/* Closes the connections. The next ones may lead to another member. A request that is on its way may still reach the old one. */
 void link_cut(void);
 /* Enters that state, with a cut unless it is LINK_SILENT, once so many more responses and events have passed. */
 void link_break_after(unsigned responses, enum link_state state);
@@ -34,7 +36,5 @@ void link_heal(bool is_prompt);
 int64_t link_run(void);
 /* Returns whether a message is on its way, or the store has yet to answer a call. */
 bool link_is_busy(void);
-/* Returns whether the store is executing a call. Another client's request would not get the next revision then. */
-bool link_awaits_store(void);
 
 #endif

@@ -16,13 +16,14 @@ test_mountsim_SOURCES = $(fuzz_member) tests/generator/inline_workers.c \
 	tests/mountsim/rules.c tests/mountsim/rules.h \
 	tests/mountsim/run.c tests/mountsim/run.h \
 	tests/mountsim/seams.c \
+	tests/mountsim/server.c tests/mountsim/server.h \
 	tests/mountsim/store.c tests/mountsim/store.h \
 	tests/mountsim/task.c tests/mountsim/task.h \
 	tests/mountsim/test_mountsim.c \
 	tests/mountsim/walk.c tests/mountsim/walk.h \
 	tests/mountsim/world.c tests/mountsim/world.h
 test_mountsim_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_monotonic_ns,--wrap=clock_wall_ns,--wrap=rng_seed_from_system,--wrap=log_write \
-	-Wl,--wrap=socket_connect_start,--wrap=loop_run,--wrap=loop_run_once,--wrap=uname,--wrap=writev \
+	-Wl,--wrap=socket_connect_start,--wrap=loop_run,--wrap=loop_run_once,--wrap=uname,--wrap=send,--wrap=writev \
 	-Wl,--wrap=fuse_module_load,--wrap=fuse_req_getgroups,--wrap=fuse_session_mount,--wrap=notify_kernel_end \
 	-Wl,--wrap=pthread_cond_signal,--wrap=pthread_cond_wait,--wrap=pthread_create,--wrap=pthread_join
 test_mountsim_LDADD = $(fsd_libs) $(raftd_libs)

@@ -169,24 +169,40 @@ static int try_change(const struct attempt *a, void *arg)
 }
 
 /* filename_create() and create_new_entry() */
-static int make_directory(const struct attempt *a, struct inode *dir, const char *name)
+static int make_entry(const struct attempt *a, struct inode *dir, const struct request *r)
 {
     CLEANUP(inode_cleanup) struct inode *i = NULL;
-    struct fuse_mkdir_in in = {.mode = 0755};
-    struct request r = {.opcode = FUSE_MKDIR, .node = dir->id, .head = slice_of(&in, sizeof in), .name = name};
+    const char *name = r->name;
     struct fuse_entry_out e;
     int error = walk_locked(a, dir, name, true, &i);
 
     if (!error)
         error = i ? EEXIST : walk_permit(a->caller, dir, S_IWOTH);
     if (!error)
-        error = device_call_fixed(a->caller, &r, &e, sizeof e);
+        error = device_call_fixed(a->caller, r, &e, sizeof e);
     if (error)
         return error;
     i = inode_of_entry(&e, 0);
     dentry_set(dir, name, i, caches_expiry_ns(e.entry_valid, e.entry_valid_nsec));
     inode_note_changed_directory(dir);
     return 0;
+}
+
+static int make_directory(const struct attempt *a, struct inode *dir, const char *name)
+{
+    struct fuse_mkdir_in in = {.mode = 0755};
+
+    return make_entry(a, dir, &(struct request){.opcode = FUSE_MKDIR, .node = dir->id, .head = slice_of(&in, sizeof in), .name = name});
+}
+
+static int make_link(const struct attempt *a, struct inode *dir, const char *name)
+{
+    return make_entry(a, dir, &(struct request){.opcode = FUSE_SYMLINK, .node = dir->id, .name = name, .name2 = "owner"});
+}
+
+int sys_symlink(const struct caller *c, const char *path)
+{
+    return walk_with_retry(c, try_change, &(struct name_call){path, make_link});
 }
 
 int sys_mkdir(const struct caller *c, const char *path)

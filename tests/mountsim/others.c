@@ -149,7 +149,7 @@ static void add_directory(struct buf *txn, const struct stored *dir)
     put_stamp(txn, PATH_TOP, false);
 }
 
-/* ---- changes: each fills in a transaction, or leaves it empty if it is not possible now ---- */
+/* ---- changes: each fills in a transaction from the keys of the idle store, or leaves it empty if it is not possible now ---- */
 
 static void etcd_put(struct buf *txn)
 {
@@ -251,24 +251,44 @@ static void make_or_remove_directory(struct buf *txn)
         erase_directory(txn, &dir);
 }
 
+static void rename_directory(struct buf *txn)
+{
+    CLEANUP(stored_fini) struct stored from = read_stored(draw_chance(50) ? PATH_D : PATH_E);
+    CLEANUP(stored_fini) struct stored to = read_stored(from.path == PATH_D ? PATH_E : PATH_D);
+
+    if (!history_newest(from.path).exists || history_newest(to.path).exists)
+        return;
+    for (enum path p = 0; p < ORDINARY_FILES; p++) {
+        CLEANUP(stored_fini) struct stored file = read_stored(p), moved = read_stored(path_counterpart(p, from.path, to.path));
+
+        if (path_rows[p].parent != from.path || !file.create_rev)
+            continue;
+        put_moved(txn, &file, &moved);
+        erase_file(txn, &file);
+    }
+    erase_directory(txn, &from);
+    put(txn, buf_slice(&to.key), slice_of(NULL, 0));
+    put_stamp(txn, to.path, true);
+}
+
 /* ---- drawing and sending ---- */
 
 static const struct {
     const char *name;
     void (*build_fn)(struct buf *txn);
 } changes[] = {
-    {"put", etcd_put},       {"delete", etcd_delete},      {"publish", publish},
-    {"chmod", change_mode},  {"append", append},           {"unlink", unlink_file},
-    {"rename", rename_file}, {"exchange", exchange_files}, {"mkdir or rmdir", make_or_remove_directory},
+    {"put", etcd_put},
+    {"delete", etcd_delete},
+    {"publish", publish},
+    {"chmod", change_mode},
+    {"append", append},
+    {"unlink", unlink_file},
+    {"rename", rename_file},
+    {"exchange", exchange_files},
+    {"rename of a directory", rename_directory},
+    {"mkdir or rmdir", make_or_remove_directory},
 };
 static unsigned weights[COUNT_OF(changes)];
-
-/* A change is built from the store's keys, so no request of the mount may come in between. */
-static void await_store(void)
-{
-    while (link_awaits_store())
-        task_sleep(NS_PER_MICROSECOND);
-}
 
 static void send_txn(const char *name, struct buf *txn)
 {
@@ -304,7 +324,7 @@ void others_change(void)
     CLEANUP(buf_fini) struct buf txn = {0};
     unsigned which = draw_weighted(weights, COUNT_OF(changes));
 
-    await_store();
+    store_run();
     changes[which].build_fn(&txn);
     send_txn(changes[which].name, &txn);
 }
@@ -313,32 +333,52 @@ void others_compact(void)
 {
     CLEANUP(buf_fini) struct buf request = {0};
 
-    await_store();
+    store_run();
     put(&request, slice_of_text("/outside"), slice_of(NULL, 0));
     send_txn("a put outside the mount, and a compaction", &request);
-    wire_int(&request, 1, history_revision() - draw(2));
+    wire_int(&request, 1, mvcc_revision(store_keys()) - draw(2));
     store_call_now(PATH_COMPACT, buf_slice(&request));
 }
 
 /* ---- locks ---- */
 
+static void add_claim(struct buf *txn, const struct stored *claim)
+{
+    if (claim->path == PATH_CLAIM) {
+        add_directory(txn, claim);
+        return;
+    }
+    put(txn, buf_slice(&claim->key), slice_of(NULL, 0));
+    put_stamp(txn, PATH_TOP, false);
+}
+
+static void erase_claim(struct buf *txn, const struct stored *claim)
+{
+    if (claim->path == PATH_CLAIM) {
+        erase_directory(txn, claim);
+        return;
+    }
+    erase_file(txn, claim);
+    put_stamp(txn, PATH_TOP, false);
+}
+
 /* Builds the transactions that take and release a lock, or none if the lock is taken. */
 static void build_lock(enum lock_kind kind, struct buf *ret_take, struct buf *ret_release)
 {
-    CLEANUP(stored_fini) struct stored claim = read_stored(PATH_CLAIM);
+    CLEANUP(stored_fini) struct stored claim = read_stored(path_of_claim());
     CLEANUP(buf_fini) struct buf prefix = {0}, end = {0}, key = {0}, value = {0};
     CLEANUP(ranges_fini) struct ranges ranges = {0};
     struct mvcc_span queue;
 
-    if (kind == LOCK_MKDIR && !claim.create_rev) {
-        add_directory(ret_take, &claim);
-        erase_directory(ret_release, &claim);
+    if (kind == LOCK_CLAIM && !claim.create_rev) {
+        add_claim(ret_take, &claim);
+        erase_claim(ret_release, &claim);
     }
     wait_queue_prefix(slice_of_text(PREFIX "lock"), kind == LOCK_FCNTL, &prefix);
     buf_append_slice(&end, buf_slice(&prefix));
     buf_append_byte(&end, UINT8_MAX);
     queue = mvcc_span_of(buf_slice(&prefix), buf_slice(&end));
-    if (kind == LOCK_MKDIR || mvcc_count(store_keys(), &queue))
+    if (kind == LOCK_CLAIM || mvcc_count(store_keys(), &queue))
         return;
     wait_queue_entry_key(buf_slice(&prefix), 1, 1, (uint64_t)history_revision(), &key);
     ranges_set(&ranges, &ALL_BYTES(RANGE_EXCLUSIVE));
@@ -347,21 +387,32 @@ static void build_lock(enum lock_kind kind, struct buf *ret_take, struct buf *re
     erase(ret_release, buf_slice(&key));
 }
 
+static void overwrite_locked_file(void)
+{
+    CLEANUP(stored_fini) struct stored file = read_stored(PATH_LOCK);
+    CLEANUP(buf_fini) struct buf txn = {0};
+
+    put_new_content(&txn, &file);
+    send_txn("put of the locked file", &txn);
+}
+
 void others_change_under_lock(enum lock_kind kind)
 {
     CLEANUP(buf_fini) struct buf take = {0}, release = {0};
 
-    await_store();
+    store_run();
     build_lock(kind, &take, &release);
     if (!buf_len(&take))
         return;
     send_txn("lock", &take);
+    if (kind != LOCK_CLAIM)
+        overwrite_locked_file();
     for (unsigned left = 1 + draw(CHANGES_UNDER_LOCK_MAX); left; left--) {
         task_sleep(draw_time_ns(NS_PER_MS / 10, PAUSE_NS_MAX));
         others_change();
     }
     task_sleep(draw_time_ns(NS_PER_MS / 10, PAUSE_NS_MAX));
-    await_store();
+    store_run();
     send_txn("unlock", &release);
     release_revs[kind] = history_revision();
 }
@@ -371,14 +422,14 @@ void others_break_claim(void)
     CLEANUP(buf_fini) struct buf txn = {0};
     CLEANUP(stored_fini) struct stored claim = {0};
 
-    await_store();
-    claim = read_stored(PATH_CLAIM);
+    store_run();
+    claim = read_stored(path_of_claim());
     if (claim.create_rev)
-        erase_directory(&txn, &claim);
-    send_txn("rmdir of an abandoned claim", &txn);
+        erase_claim(&txn, &claim);
+    send_txn("removal of an abandoned claim", &txn);
 }
 
 int64_t others_release_rev(enum lock_kind kind)
 {
-    return release_revs[kind];
+    return release_revs[kind] > history_restore_rev() ? release_revs[kind] : history_restore_rev();
 }

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum lock_kind { LOCK_FLOCK, LOCK_FCNTL, LOCK_MKDIR, LOCK_KINDS };
+enum lock_kind { LOCK_FLOCK, LOCK_FCNTL, LOCK_CLAIM, LOCK_KINDS };
 
 /* Draws the kinds of this seed's changes, and creates the first files. */
 void others_init(void);
@@ -15,9 +15,9 @@ void others_change(void);
 /* Takes the lock if it is free, changes some files, and releases it. */
 void others_change_under_lock(enum lock_kind kind);
 void others_compact(void);
-/* Removes the directory of the mkdir lock, which a failed call of the mount has left. */
+/* Removes the claimed name, which a failed call of the mount has left. */
 void others_break_claim(void);
-/* Returns the revision in which another machine last released that lock, or 0. */
+/* Returns the revision in which another machine last released that lock, or that of a later restore, or 0. */
 int64_t others_release_rev(enum lock_kind kind);
 
 #endif

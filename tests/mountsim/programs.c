@@ -19,10 +19,11 @@
 #define LOCK_WAIT_NS (2 * NS_PER_S) /* as with flock -w */
 #define PAUSE_NS_MAX (200 * NS_PER_MS)
 #define READS_MAX 12u
+#define POLLS_MAX 20u
 
 struct shell {
     struct caller self, child;
-    int64_t held_rev;
+    int64_t held_rev, left_rev;
     bool holds_claim;
     struct open_file held; /* stays open across commands */
 };
@@ -62,20 +63,27 @@ static int ask_stat(const struct caller *c, struct reading *r, struct facts *ret
     return error;
 }
 
+static int read_through(const struct caller *c, const struct open_file *f, struct facts *ret_answer)
+{
+    CLEANUP(buf_fini) struct buf content = {0};
+    int error = sys_read_all(c, f, &content);
+
+    ret_answer->size = (uint32_t)buf_len(&content);
+    ret_answer->checksum = content_checksum(buf_slice(&content));
+    return error;
+}
+
 static int ask_content(const struct caller *c, struct reading *r, struct facts *ret_answer)
 {
     enum path p = r->path;
-    CLEANUP(buf_fini) struct buf content = {0};
     struct open_file f;
     int error = sys_open(c, path_rows[p].path, O_RDONLY, 0, &f);
 
     if (error)
         return error;
     r->opened_rev = history_revision();
-    error = sys_read_all(c, &f, &content);
+    error = read_through(c, &f, ret_answer);
     sys_close(c, &f);
-    ret_answer->size = (uint32_t)buf_len(&content);
-    ret_answer->checksum = content_checksum(buf_slice(&content));
     return error;
 }
 
@@ -107,6 +115,7 @@ static void ask(struct shell *sh, enum question question, enum path p, bool is_s
     struct facts answer = {0};
     int error;
 
+    r.left_rev = sh->left_rev;
     rules_begin_reading(&r);
     error = ask_fns[question](c, &r, &answer);
     TRACE("%d %s /%s%s: %s, mode %o, size %u, names %x", c->pid, names[question], path_rows[p].path, is_stranger ? " as a stranger" : "",
@@ -116,6 +125,8 @@ static void ask(struct shell *sh, enum question question, enum path p, bool is_s
 
 static enum question content_question(enum path p)
 {
+    if (p == PATH_TOKEN)
+        return QUESTION_STAT; /* the model follows no link */
     return path_rows[p].is_dir ? QUESTION_LIST : QUESTION_READ;
 }
 
@@ -124,9 +135,19 @@ static void read_some(struct shell *sh)
     for (unsigned left = 1 + draw(READS_MAX); left; left--) {
         enum path p = (enum path)draw(PATH_COUNT);
 
-        if (p == PATH_LOCK && sh->held_rev)
+        if (p == PATH_LOCK && sh->left_rev == INT64_MAX)
             continue; /* a close would release an fcntl lock */
         ask(sh, draw_chance(60) ? QUESTION_STAT : content_question(p), p, world.plan.has_strangers && draw_chance(30));
+    }
+}
+
+/* A daemon polls for changes, and so meets the states that last only between two messages. */
+static void poll_all(struct shell *sh)
+{
+    for (unsigned left = 1 + draw(POLLS_MAX); left; left--) {
+        for (enum path p = 0; p < PATH_COUNT; p++)
+            ask(sh, QUESTION_STAT, p, false);
+        task_sleep(draw_time_ns(10 * NS_PER_MICROSECOND, NS_PER_MS));
     }
 }
 
@@ -164,13 +185,14 @@ static int end(const struct caller *c, const struct writing *w, int error)
     return error;
 }
 
-static int write_file(const struct caller *c, enum path p, uint32_t flags, struct slice content)
+static int write_file(const struct caller *c, struct writing *w, enum path p, uint32_t flags, struct slice content)
 {
     struct open_file f;
     int error = sys_open(c, path_rows[p].path, O_WRONLY | flags, draw_mode(), &f), closing_error;
 
     if (error)
         return error;
+    w->has_created = f.is_created;
     error = sys_write(c, &f, content);
     closing_error = sys_close(c, &f);
     return error ? error : closing_error;
@@ -185,7 +207,7 @@ static int overwrite_path(struct shell *sh, enum path p)
     content_append_new(&content, true);
     w.size = (uint32_t)buf_len(&content);
     begin(c, &w, "echo >", p);
-    return end(c, &w, write_file(c, p, O_CREAT | O_TRUNC, buf_slice(&content)));
+    return end(c, &w, write_file(c, &w, p, O_CREAT | O_TRUNC, buf_slice(&content)));
 }
 
 static void overwrite(struct shell *sh)
@@ -201,7 +223,7 @@ static void append(struct shell *sh)
     unsigned number = content_append_new(&record, false);
 
     begin(c, &w, "echo >>", PATH_LOG);
-    rules_note_append(number, !end(c, &w, write_file(c, PATH_LOG, O_APPEND, buf_slice(&record))));
+    rules_note_append(&w, number, !end(c, &w, write_file(c, &w, PATH_LOG, O_APPEND, buf_slice(&record))));
 }
 
 static void rename_path(struct shell *sh, enum path from, enum path to, unsigned flags)
@@ -286,6 +308,7 @@ static void work_as_holder(struct shell *sh, int64_t held_rev)
 {
     TRACE("%d holds the lock, after revision %d", sh->self.pid, (int)held_rev);
     sh->held_rev = held_rev;
+    sh->left_rev = INT64_MAX;
     faults_aim();
     for (unsigned rounds = 1 + draw(3); rounds; rounds--) {
         read_some(sh);
@@ -294,11 +317,26 @@ static void work_as_holder(struct shell *sh, int64_t held_rev)
     }
     overwrite(sh);
     sh->held_rev = 0;
+    sh->left_rev = history_revision();
+}
+
+/* A counter is opened before its lock is taken, and read afterwards. */
+static void read_locked_file(const struct shell *sh, const struct open_file *f, int64_t held_rev)
+{
+    struct reading r = {.question = QUESTION_READ, .path = PATH_LOCK, .held_rev = held_rev, .left_rev = INT64_MAX};
+    struct facts answer = {0};
+    int error;
+
+    rules_begin_reading(&r);
+    error = read_through(&sh->self, f, &answer);
+    TRACE("%d reads the locked file: %s, size %u", sh->self.pid, text_of(error), answer.size);
+    rules_judge(&r, error, answer);
 }
 
 static void work_under_file_lock(struct shell *sh, enum lock_kind kind)
 {
     struct caller waiter = sh->self;
+    unsigned noticed_restores = world.noticed_restores;
     struct open_file f;
     int error = sys_open(&sh->self, path_rows[PATH_LOCK].path, O_RDWR, 0, &f);
 
@@ -306,12 +344,19 @@ static void work_under_file_lock(struct shell *sh, enum lock_kind kind)
         rules_judge_error("the open of the lock", error);
         return;
     }
+    if (draw_chance(20))
+        task_sleep(draw_time_ns(NS_PER_MS, LOCK_WAIT_NS));
     waiter.signal_ns = world.now_ns + LOCK_WAIT_NS;
     error = sys_lock(&waiter, &f, kind == LOCK_FLOCK, true);
-    if (!error)
-        work_as_holder(sh, others_release_rev(kind));
-    else if (error != EINTR)
+    if (!error) {
+        int64_t held_rev = others_release_rev(kind);
+
+        if (noticed_restores == world.noticed_restores) /* otherwise the file counts as replaced (posix-differences.md) */
+            read_locked_file(sh, &f, held_rev);
+        work_as_holder(sh, held_rev);
+    } else if (error != EINTR) {
         rules_judge_error("the lock", error);
+    }
     TRACE("%d leaves the lock", sh->self.pid);
     if (!error && draw_chance(50))
         sys_lock(&sh->self, &f, kind == LOCK_FLOCK, false);
@@ -328,17 +373,38 @@ static void work_under_fcntl(struct shell *sh)
     work_under_file_lock(sh, LOCK_FCNTL);
 }
 
+static int create_exclusively(const struct caller *c, const char *path)
+{
+    struct open_file f;
+    int error = sys_open(c, path, O_WRONLY | O_CREAT | O_EXCL, 0644, &f);
+
+    return error ? error : sys_close(c, &f);
+}
+
+static int win_claim(struct shell *sh)
+{
+    const struct caller *c = spawn(sh, sh->self.uid);
+    struct writing w = {.paths = bit_of(PATH_TOKEN), .is_opening = world.plan.claim_kind == CLAIM_EXCL};
+
+    if (world.plan.claim_kind == CLAIM_MKDIR)
+        return make_path(sh, PATH_CLAIM);
+    begin(c, &w, "claim", PATH_TOKEN);
+    if (world.plan.claim_kind == CLAIM_EXCL)
+        return end(c, &w, create_exclusively(c, path_rows[PATH_TOKEN].path));
+    return end(c, &w, sys_symlink(c, path_rows[PATH_TOKEN].path));
+}
+
 /* What the last holder wrote during the winner's call may be outdated for a moment (posix-differences.md), so it does not count. */
 static void work_under_claim(struct shell *sh)
 {
-    int64_t release_rev = others_release_rev(LOCK_MKDIR);
+    int64_t release_rev = others_release_rev(LOCK_CLAIM);
 
     claim_users++;
-    if (!make_path(sh, PATH_CLAIM)) {
+    if (!win_claim(sh)) {
         sh->holds_claim = true;
         work_as_holder(sh, release_rev);
         sh->holds_claim = false;
-        remove_path(sh, PATH_CLAIM);
+        remove_path(sh, path_of_claim());
     }
     claim_users--;
 }
@@ -351,6 +417,7 @@ bool programs_use_claim(void)
 /* ---- shells ---- */
 
 static void (*const commands[])(struct shell *sh) = {read_some,
+                                                     poll_all,
                                                      hold_open,
                                                      overwrite,
                                                      append,
@@ -368,7 +435,7 @@ static unsigned weights[COUNT_OF(commands)];
 void programs_init(void)
 {
     for (size_t i = 0; i < COUNT_OF(commands); i++)
-        weights[i] = draw_chance(50) && (commands[i] != move_directory || world.plan.moves_directories) ? 1 + draw(3) : 0;
+        weights[i] = draw_chance(50) ? 1 + draw(3) : 0;
     weights[0] = 10u << draw(4);
 }
 

@@ -14,7 +14,7 @@ void programs_init(void);
 void programs_run_shell(unsigned number, int64_t until_ns);
 /* Asks every question about every path. */
 void programs_read_everything(unsigned number);
-/* Returns whether a shell holds the mkdir lock, or is trying to take or release it. */
+/* Returns whether a shell holds the claimed name, or is trying to take or release it. */
 bool programs_use_claim(void);
 
 #endif

@@ -10,6 +10,8 @@
 #include "common/cleanup.h"
 #include "common/mem.h"
 #include "fsd/fs.h"
+#include "fsd/offline/offline_cache.h"
+#include "fsd/offline/offline_tree.h"
 #include "tests/mountsim/device.h"
 #include "tests/mountsim/link.h"
 #include "tests/mountsim/world.h"
@@ -22,6 +24,7 @@
 
 struct append {
     unsigned number;
+    int64_t ended_rev;
     bool is_acknowledged;
 };
 
@@ -35,8 +38,13 @@ static struct {
     int64_t shown_revs[PATH_COUNT][QUESTION_COUNT], written_revs[PATH_COUNT];
     struct move moves[PATH_COUNT];
     unsigned openings[PATH_COUNT];
-    int64_t opened_ns[PATH_COUNT]; /* when the last one ended */
+    bool was_created[PATH_COUNT]; /* the last local write found the name absent */
+    uint64_t listings_begun[PATH_COUNT];
+    int64_t lone_listed_revs[PATH_COUNT]; /* like shown_revs, of the listings during which no other one began */
+    int64_t opened_ns[PATH_COUNT];        /* when the last one ended */
     uint64_t renames_begun, renames_ended;
+    uint64_t failed_rename_notice;                    /* the last invalidation after a rename whose outcome is unknown */
+    int64_t renamed_revs[PATH_COUNT];                 /* when the last rename ended, with any result */
     uint32_t written_sizes[WRITTEN_SIZES], next_size; /* of the last local writes */
     uint32_t log_size;                                /* the largest that a read has returned */
     bool expects_convergence;
@@ -50,7 +58,17 @@ void rules_on_mount(void)
 {
     memset(all.shown_revs, 0, sizeof all.shown_revs);
     memset(all.written_revs, 0, sizeof all.written_revs);
+    memset(all.lone_listed_revs, 0, sizeof all.lone_listed_revs);
     memset(all.moves, 0, sizeof all.moves);
+    all.failed_rename_notice = 0;
+}
+
+void rules_on_restore(int64_t backup_rev)
+{
+    all.log_size = 0;
+    for (struct append *a = all.appends; a < all.appends + all.append_count; a++)
+        if (a->ended_rev > backup_rev)
+            a->is_acknowledged = false;
 }
 
 void rules_expect_convergence(bool expects)
@@ -89,7 +107,7 @@ static const struct version *find_version(const struct reading *r, enum path p, 
 
 static bool was_public(const struct reading *r, struct facts answer)
 {
-    for (enum path p = 0; p < PATH_LOCK; p++) {
+    for (enum path p = 0; p <= PATH_LOCK; p++) {
         size_t count;
         const struct version *versions = history_versions(p, &count);
 
@@ -122,9 +140,15 @@ static bool accept_as(enum exception e)
     return true;
 }
 
-static bool was_being_opened(const struct reading *r, enum path p)
+static bool was_being_opened_at(const struct reading *r, enum path p)
 {
     return all.openings[p] || (all.opened_ns[p] && all.opened_ns[p] + CLOSING_NS > r->begun_ns);
+}
+
+/* A local rename of its directory takes an open file along. */
+static bool was_being_opened(const struct reading *r, enum path p)
+{
+    return was_being_opened_at(r, p) || (all.moves[p].ended_rev && was_being_opened_at(r, all.moves[p].source));
 }
 
 static bool is_being_written(uint32_t size)
@@ -158,7 +182,7 @@ static bool is_uncommitted(const struct reading *r, int error, struct facts answ
     return false;
 }
 
-/* As on a disk, a call goes on with the inode that it has found, wherever a rename takes it. */
+/* As on a disk, a call goes on with the inode that it has found, wherever a rename takes it. A failed one ends with its invalidations. */
 static bool follows_local_rename(const struct reading *r)
 {
     return all.renames_begun != r->renames_ended;
@@ -217,6 +241,15 @@ static bool has_late_notice(const struct reading *r)
     return r->notices_done < device_mount()->teller.last;
 }
 
+static uint32_t move_children(uint32_t children, enum path from, enum path to)
+{
+    uint32_t moved = 0;
+
+    for (enum path p = 0; p < PATH_COUNT; p++)
+        moved |= (children >> p & 1) << path_counterpart(p, from, to);
+    return moved;
+}
+
 /* A rename takes the kernel's cache along, which may lack changes that another client had made at the source. */
 static bool is_from_source(const struct reading *r, int error, struct facts answer)
 {
@@ -225,12 +258,13 @@ static bool is_from_source(const struct reading *r, int error, struct facts answ
 
     if (!m->ended_rev || r->held_rev > m->ended_rev || all.expects_convergence)
         return false;
+    answer.children = move_children(answer.children, r->path, m->source);
     v = find_outdated_version(r, m->source, 0, error, answer);
     return v && v->rev <= m->ended_rev && r->written_rev <= m->ended_rev;
 }
 
 /*
- * The mount has changed a file that another client had replaced or removed. The kernel has the old one until its name is invalidated, and a
+ * The mount has changed a file that another client had created, replaced or removed. The kernel has the old one until its name is invalidated, and a
  * chmod applies to both.
  */
 static bool is_of_replaced_file(const struct reading *r, int error, struct facts answer)
@@ -241,6 +275,8 @@ static bool is_of_replaced_file(const struct reading *r, int error, struct facts
 
     if (!v || !has_late_notice(r) || v->rev >= r->written_rev)
         return false;
+    if (!v->is_by_mount && v->facts.exists && all.was_created[r->path])
+        return true;
     for (v++; v < versions + count && v->rev < r->written_rev; v++)
         if (!v->is_by_mount)
             return true;
@@ -255,6 +291,42 @@ static bool is_in_gap_of_claim(const struct reading *r, int error)
     return error || r->question == QUESTION_STAT;
 }
 
+/* Returns whether the answer has the size from one side of another client's change, and the mode from the other side. */
+static bool is_half_revision(enum path p, struct facts answer)
+{
+    size_t count;
+    const struct version *versions = history_versions(p, &count);
+
+    for (const struct version *v = versions + 1; v < versions + count; v++) {
+        bool has_new_size = v->facts.size == answer.size && v[-1].facts.mode == answer.mode;
+        bool has_new_mode = v->facts.mode == answer.mode && v[-1].facts.size == answer.size;
+
+        if (!v->is_by_mount && (has_new_size || has_new_mode))
+            return true;
+    }
+    return false;
+}
+
+/* A file that loses its name between the two events of a revision is not read again while it is written, or after a restore. */
+static bool is_of_torn_file(const struct reading *r, int error, struct facts answer)
+{
+    if (error || r->question != QUESTION_STAT)
+        return false;
+    if (world.noticed_restores && has_late_notice(r))
+        return !find_version(r, r->path, 0, 0, answer);
+    return was_being_opened(r, r->path) && is_half_revision(r->path, answer);
+}
+
+/* The older of two listings that overlap can stay cached until the events between them arrive. */
+static bool is_overtaken_listing(const struct reading *r, int error, struct facts answer)
+{
+    int64_t floor_rev = r->held_rev > r->written_rev ? r->held_rev : r->written_rev;
+
+    if (r->question != QUESTION_LIST || all.expects_convergence)
+        return false;
+    return find_version(r, r->path, r->lone_listed_rev > floor_rev ? r->lone_listed_rev : floor_rev, error, answer);
+}
+
 static bool is_excepted(const struct reading *r, int error, struct facts answer, int64_t floor_rev)
 {
     if (is_uncommitted(r, error, answer, floor_rev))
@@ -265,6 +337,10 @@ static bool is_excepted(const struct reading *r, int error, struct facts answer,
         return accept_as(EXCEPTION_OFFLINE_LISTING);
     if (is_in_gap_of_claim(r, error) && find_version(r, r->path, r->shown_rev, error, answer))
         return accept_as(EXCEPTION_GAP_OF_CLAIM);
+    if (is_of_torn_file(r, error, answer))
+        return accept_as(EXCEPTION_TORN_FILE);
+    if (is_overtaken_listing(r, error, answer))
+        return accept_as(EXCEPTION_OVERTAKEN_LISTING);
     if (is_from_source(r, error, answer))
         return accept_as(EXCEPTION_MOVED_CACHE);
     if (is_of_replaced_file(r, error, answer))
@@ -287,9 +363,12 @@ static bool is_newer_than_open(const struct reading *r, struct facts answer)
 void rules_begin_reading(struct reading *r)
 {
     r->shown_rev = all.shown_revs[r->path][r->question];
+    r->lone_listed_rev = all.lone_listed_revs[r->path];
+    all.listings_begun[r->path] += r->question == QUESTION_LIST;
+    r->listings_begun = all.listings_begun[r->path];
     r->written_rev = all.written_revs[r->path];
     r->begun_rev = history_revision();
-    r->renames_ended = all.renames_ended;
+    r->renames_ended = all.renames_ended - !notifier_is_done(device_mount()->teller.notifier, all.failed_rename_notice);
     r->begun_ns = world.now_ns;
     r->notices_done = notifier_is_done(device_mount()->teller.notifier, device_mount()->teller.last) ? device_mount()->teller.last : 0;
 }
@@ -326,6 +405,44 @@ static const char *name_broken_rule(const struct reading *r, int error, struct f
     return find_version(r, r->path, r->shown_rev, error, answer) ? "convergence" : "going back";
 }
 
+/* Returns whether the path, or the existence of its directory, has changed after that revision. */
+static bool has_changed_after(enum path p, int64_t rev)
+{
+    size_t count;
+    const struct version *versions = history_versions(p, &count);
+    enum path parent = path_rows[p].parent;
+
+    if (!path_rows[p].is_dir && versions[count - 1].rev > rev)
+        return true;
+    if (path_rows[p].is_dir)
+        parent = p;
+    return had_existence(parent, true, rev) && had_existence(parent, false, rev);
+}
+
+static bool was_shown_after(enum path p, int64_t rev)
+{
+    for (enum question q = 0; q < QUESTION_COUNT; q++)
+        if (all.shown_revs[p][q] > rev)
+            return true;
+    return all.written_revs[p] > rev;
+}
+
+/* The offline cache must serve each name that is as it was at the cache's revision, unless a lock promises the caller a later one. */
+static void judge_outage(const struct reading *r, int error)
+{
+    const struct offline_tree *t = offline_cache_tree(device_mount());
+    int64_t rev = t ? t->whole_rev : 0;
+
+    if (!rev || history_restore_rev() || error == ESTALE || !link_is_down_since(r->begun_ns))
+        return;
+    if (r->left_rev > rev || all.renamed_revs[r->path] > rev)
+        return;
+    if (!has_changed_after(r->path, rev))
+        object("outage", r, error, (struct facts){0}, rev);
+    if (!was_shown_after(r->path, rev))
+        accept_as(EXCEPTION_UNREADABLE);
+}
+
 void rules_judge(const struct reading *r, int error, struct facts answer)
 {
     int64_t floor_rev = find_floor_rev(r), *shown_rev = &all.shown_revs[r->path][r->question];
@@ -333,6 +450,7 @@ void rules_judge(const struct reading *r, int error, struct facts answer)
 
     if (error && error != ENOENT && !(error == EACCES && r->is_by_stranger)) {
         rules_judge_error(question_names[r->question], error);
+        judge_outage(r, error);
         return;
     }
     world.totals.judged++;
@@ -344,11 +462,15 @@ void rules_judge(const struct reading *r, int error, struct facts answer)
     v = find_version(r, r->path, floor_rev, error, answer);
     if (!v && !is_excepted(r, error, answer, floor_rev))
         object(name_broken_rule(r, error, answer), r, error, answer, floor_rev);
-    if (v && r->path == PATH_LOG && r->question == QUESTION_READ && v->rev > *shown_rev)
+    if (v && r->path == PATH_LOG && r->question == QUESTION_READ && v->rev > *shown_rev && v->rev >= history_restore_rev())
         all.log_size = answer.size;
     /* An answer that an exception would accept may fit a newer version by chance. */
-    if (v && v->rev > *shown_rev && !follows_local_rename(r) && !is_uncommitted(r, error, answer, floor_rev))
+    if (!v || follows_local_rename(r) || is_uncommitted(r, error, answer, floor_rev))
+        return;
+    if (v->rev > *shown_rev)
         *shown_rev = v->rev;
+    if (r->question == QUESTION_LIST && r->listings_begun == all.listings_begun[r->path])
+        all.lone_listed_revs[r->path] = *shown_rev;
 }
 
 /* ---- writes ---- */
@@ -377,30 +499,23 @@ static void raise_written_rev(enum path p, int64_t begun_rev)
         all.written_revs[p] = rev;
 }
 
-static enum path find_counterpart(enum path p, enum path from, enum path to)
-{
-    enum path other = p == from || path_rows[p].parent == from ? to : from;
-
-    if (p == from || p == to)
-        return other;
-    for (enum path child = 0; child < PATH_COUNT; child++)
-        if (path_rows[child].parent == other && strcmp(path_rows[child].name, path_rows[p].name) == 0)
-            return child;
-    return p;
-}
-
 void rules_end_writing(const struct writing *w, int error)
 {
     all.renames_ended += w->is_rename;
+    if (w->is_rename && error == ETIMEDOUT)
+        all.failed_rename_notice = device_mount()->teller.last;
     world.totals.judged += !error;
     for (enum path p = 0; p < PATH_COUNT; p++) {
         if (!(w->paths >> p & 1))
             continue;
         if (!error)
             raise_written_rev(p, w->begun_rev);
+        if (w->is_rename)
+            all.renamed_revs[p] = history_revision();
         if (w->is_rename && !error)
-            all.moves[p] = (struct move){find_counterpart(p, w->from, w->to), w->begun_rev, history_revision()};
+            all.moves[p] = (struct move){path_counterpart(p, w->from, w->to), w->begun_rev, history_revision()};
         if (w->is_opening) {
+            all.was_created[p] = w->has_created;
             all.openings[p]--;
             all.opened_ns[p] = world.now_ns + (error == ETIMEDOUT || error == EHOSTUNREACH ? FAILED_CLOSING_NS : 0);
         }
@@ -409,10 +524,12 @@ void rules_end_writing(const struct writing *w, int error)
         rules_judge_error("a change", error);
 }
 
-void rules_note_append(unsigned number, bool is_acknowledged)
+void rules_note_append(const struct writing *w, unsigned number, bool is_acknowledged)
 {
+    if (w->begun_rev < history_restore_rev())
+        is_acknowledged = false;
     all.appends = mem_grow(all.appends, &all.append_cap, all.append_count + 1, sizeof *all.appends);
-    all.appends[all.append_count++] = (struct append){number, is_acknowledged};
+    all.appends[all.append_count++] = (struct append){number, history_revision(), is_acknowledged};
 }
 
 void rules_judge_log(struct slice content)

@@ -16,16 +16,19 @@ struct reading {
     enum path path;
     bool is_by_stranger, holds_claim;
     int64_t held_rev;   /* the caller's lock promises this revision; 0: it holds none */
+    int64_t left_rev;   /* the revision at which the caller last left a lock, whose release may have failed; INT64_MAX: it holds one */
     int64_t opened_rev; /* the store's revision when the open of a read returned */
     /* Set by rules_begin_reading(). */
-    int64_t shown_rev, written_rev, begun_rev;
-    uint64_t renames_ended;
+    int64_t shown_rev, lone_listed_rev, written_rev, begun_rev;
+    uint64_t renames_ended, listings_begun;
     int64_t begun_ns;
     uint64_t notices_done; /* the number of the last invalidation, if all had reached the kernel; else 0 */
 };
 
 /* Forgets what the last mount has shown. */
 void rules_on_mount(void);
+/* Reports that the backup of that revision has just been restored. */
+void rules_on_restore(int64_t backup_rev);
 /* From now on, every call must succeed and show the newest revision. */
 void rules_expect_convergence(bool expects);
 
@@ -39,6 +42,7 @@ struct writing {
     uint32_t paths;     /* a bit for each */
     bool is_rename;     /* it takes an inode to another path */
     bool is_opening;    /* it may create or truncate a file, which shows before it is committed */
+    bool has_created;   /* its open has found no file */
     uint32_t size;      /* of the content that it writes */
     int64_t begun_rev;
 };
@@ -49,7 +53,7 @@ void rules_end_writing(const struct writing *w, int error);
 void rules_judge_error(const char *call, int error);
 
 /* Records the outcome of an append to the log, whose record starts with its number. */
-void rules_note_append(unsigned number, bool is_acknowledged);
+void rules_note_append(const struct writing *w, unsigned number, bool is_acknowledged);
 void rules_judge_log(struct slice content);
 
 #endif

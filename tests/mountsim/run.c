@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "common/cleanup.h"
+#include "fsd/client/history.h"
 #include "fsd/inode/ino_check.h"
 #include "fsd/mount.h"
 #include "tests/mountsim/caches.h"
@@ -49,7 +50,7 @@ void run_step(struct loop *mount_loop)
     link_ns = link_run();
     if (link_ns < next_ns)
         next_ns = link_ns;
-    if (activity != world.activity || link_awaits_store())
+    if (activity != world.activity)
         all.step_ns = STEP_NS_MIN;
     else if (all.step_ns < STEP_NS_MAX)
         all.step_ns *= 4;
@@ -99,10 +100,9 @@ static void *survey_main(void *arg)
     return NULL;
 }
 
-static void *others_main(void *arg)
+static void run_others(int64_t until_ns)
 {
-    (void)arg;
-    while (world.now_ns < all.round_end_ns) {
+    while (world.now_ns < until_ns) {
         task_sleep(draw_time_ns(NS_PER_MS, OTHERS_PAUSE_NS_MAX));
         if (!programs_use_claim() && !link_is_busy())
             others_break_claim();
@@ -111,6 +111,39 @@ static void *others_main(void *arg)
         else
             others_change();
     }
+}
+
+/*
+ * A restore that keeps the cluster ID can show no sign once the store has passed the mount's revision again (doc/design/mount.md), so the
+ * other clients then wait until the mount has checked the store's history.
+ */
+static void run_others_until_restore(void)
+{
+    bool keeps_cluster_id = draw_chance(50);
+    int64_t backup_rev;
+
+    run_others(world.now_ns + draw_time_ns(NS_PER_MS, ROUND_NS / 4));
+    store_run();
+    store_back_up();
+    backup_rev = history_revision();
+    run_others(world.now_ns + draw_time_ns(10 * NS_PER_MS, ROUND_NS / 2));
+    link_cut();
+    store_restore(keeps_cluster_id);
+    rules_on_restore(backup_rev);
+    task_sleep(NS_PER_MS);
+    while (keeps_cluster_id && !history_is_verified(device_mount())) {
+        if (world.now_ns > all.round_end_ns)
+            link_heal(false);
+        task_sleep(100 * NS_PER_MS);
+    }
+}
+
+static void *others_main(void *arg)
+{
+    (void)arg;
+    if (world.plan.has_restore && !history_restore_rev())
+        run_others_until_restore();
+    run_others(all.round_end_ns);
     return NULL;
 }
 
@@ -151,6 +184,7 @@ static void check_convergence(struct loop *mount_loop)
 {
     TRACE("all faults end");
     link_heal(true);
+    store_set_lagging(false);
     run_for(mount_loop, SETTLE_NS);
     rules_expect_convergence(true);
     survey(mount_loop);
@@ -214,14 +248,15 @@ static struct plan draw_plan(void)
     p.has_keep = draw_chance(50);
     p.has_strangers = draw_chance(50);
     p.has_faults = draw_chance(85);
+    p.has_replica = p.has_faults && draw_chance(25);
+    p.has_restore = p.has_faults && !p.has_replica && draw_chance(25);
+    p.claim_kind = draw_chance(50) ? CLAIM_MKDIR : (enum claim_kind)(CLAIM_EXCL + draw(2));
     p.late_percent = late_percents[draw(sizeof late_percents / sizeof *late_percents)];
-    p.moves_directories = world.always_moves_directories || (!p.has_faults && !p.late_percent);
     return p;
 }
 
 void run_seed(uint64_t seed, const char *dir)
 {
-    char store_dir[PATH_BYTES];
     struct mvcc_kv log;
 
     world.now_ns = START_NS;
@@ -230,14 +265,15 @@ void run_seed(uint64_t seed, const char *dir)
     all.step_ns = STEP_NS_MIN;
     TRACE("%s, Linux %s, %u %% of the messages are late", world.plan.is_etcd ? "etcd" : "raftd", world.plan.is_linux_7_0 ? "7.0" : "6.12",
           world.plan.late_percent);
-    snprintf(store_dir, sizeof store_dir, "%s/store", dir);
-    store_start(store_dir);
+    store_start(dir);
     link_start();
     others_init();
     programs_init();
     for (unsigned left = world.plan.has_keep ? 1 + draw(MOUNTS_MAX) : 1; left; left--) {
-        if (!has_saved_cache(dir))
+        if (!has_saved_cache(dir)) {
             link_heal(false);
+            store_set_lagging(false);
+        }
         all.ends_in_outage = left > 1 && draw_chance(50);
         run_mount(dir);
         if (world.plan.has_faults && draw_chance(50))

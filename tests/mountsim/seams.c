@@ -55,6 +55,7 @@ void __wrap_log_write(enum log_level level, const char *event, const char *forma
     va_list args;
 
     (void)level;
+    world.noticed_restores += strcmp(event, "mount.store_replaced") == 0;
     if (!world.is_tracing || strncmp(event, "mount.", strlen("mount.")) != 0)
         return;
     va_start(args, format);
@@ -66,15 +67,23 @@ void __wrap_log_write(enum log_level level, const char *event, const char *forma
 WRAP(enum status, socket_connect_start, const struct sockaddr_storage *address, socklen_t len, int *ret_fd, struct error *ret_error)
 {
     const struct sockaddr_in *to = (const struct sockaddr_in *)address;
-    int fd = ntohs(to->sin_port) == STORE_PORT ? store_connect() : link_connect();
+    int fd = ntohs(to->sin_port) >= STORE_FIRST_PORT ? store_connect(ntohs(to->sin_port)) : link_connect();
 
     (void)len;
+    store_wake();
     if (fd < 0) {
         errno = ECONNREFUSED;
         return error_set(ret_error, ST_UNREACHABLE, "Connection refused");
     }
     *ret_fd = fd;
     return ST_OK;
+}
+
+ssize_t __real_send(int fd, const void *data, size_t len, int flags);
+WRAP(ssize_t, send, int fd, const void *data, size_t len, int flags)
+{
+    store_wake();
+    return __real_send(fd, data, len, flags);
 }
 
 /* ---- the loop ---- */

@@ -1,123 +1,76 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/mountsim/store.h"
 
-#include <sys/socket.h>
+#include <dirent.h>
+#include <fcntl.h>
+#include <sys/sendfile.h>
+#include <sys/stat.h>
 
 #include "common/cleanup.h"
-#include "common/limits.h"
-#include "raftd/api/api.h"
-#include "tests/fuzz/member.h"
 #include "tests/mountsim/history.h"
+#include "tests/mountsim/server.h"
 #include "tests/mountsim/world.h"
 
-#define TICK_NS (100 * NS_PER_MS)
 #define RUNS_MAX 1000
+#define RUNS_PER_TICK 20u /* while the members start */
+#define SERVERS_MAX 8u
 
 static struct {
+    const char *dir;
     struct loop *loop;
-    struct fuzz_member member;
-    struct api *api;
-    struct grpc_server *server;
-    struct grpc_channel *channel;
-    struct mvcc_seal *seal; /* a flush that a compaction has begun, or NULL */
+    struct server *servers[SERVERS_MAX]; /* by port, with those that a restore has replaced */
+    unsigned server_count;
+    struct server *leader, *replica, *chosen;
+    struct disk *backup;
+    unsigned hold; /* with which the replica lags; NODE_HOLDS_MAX: none */
     int64_t ticked_ns;
+    bool is_awake;
     bool is_calling; /* a revision is then that of another client */
 } all;
 
-static void on_applied(void *arg)
+/* ---- running ---- */
+
+void store_wake(void)
 {
-    (void)arg;
-    if (all.api)
-        api_on_applied(all.api);
+    all.is_awake = true;
 }
 
-static void on_members(void *arg)
+static void tick(void)
 {
-    (void)arg;
-    if (all.api)
-        api_on_members(all.api);
+    all.ticked_ns = world.now_ns;
+    node_tick(all.leader->member.node, world.now_ns);
+    if (all.replica)
+        node_tick(all.replica->member.node, world.now_ns);
+    store_wake();
 }
 
-static void on_seal(void *arg, struct mvcc_seal *seal)
+static void run_members(void)
 {
-    (void)arg;
-    all.seal = seal;
-}
+    int64_t rev = mvcc_revision(store_keys());
 
-static void configure(void *arg, struct node_options *o)
-{
-    (void)arg;
-    o->tick_ns = TICK_NS;
-    o->seal_fn = on_seal;
-}
-
-static void start_server(void)
-{
-    struct grpc_server_options o = {.loop = all.loop, .service_arg = all.api, .message_bytes_max = REQUEST_BYTES_MAX, .conns_max = 1};
-
-    o.methods = api_methods(&o.method_count);
-    all.server = grpc_server_new(&o);
-    api_set_server(all.api, all.server);
-}
-
-void store_start(const char *dir)
-{
-    struct url url;
-    struct grpc_channel_options channel = {
-        .endpoints = &url, .endpoint_count = 1, .message_bytes_max = REQUEST_BYTES_MAX, .connect_timeout_ns = NS_PER_S};
-    struct error error = {0};
-
-    all.loop = loop_new();
-    all.member.events = (struct member_events){.applied_fn = on_applied, .members_fn = on_members, .configure_fn = configure};
-    fuzz_member_open(&all.member, memory_disk_new(), dir);
-    fuzz_member_upgrade(&all.member);
-    all.api = api_new(all.loop, all.member.node);
-    api_on_leader(all.api, 1);
-    start_server();
-    INVARIANT(url_parse("http://127.0.0.1:2", &url, &error) == ST_OK);
-    channel.loop = all.loop;
-    all.channel = grpc_channel_new(&channel);
-}
-
-struct loop *store_loop(void)
-{
-    return all.loop;
-}
-
-struct grpc_channel *store_channel(void)
-{
-    return all.channel;
-}
-
-struct mvcc *store_keys(void)
-{
-    return all.member.store;
-}
-
-int store_connect(void)
-{
-    int fds[2];
-
-    INVARIANT(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds) == 0);
-    grpc_server_accept(all.server, fds[1], NULL);
-    return fds[0];
+    server_run(all.leader);
+    if (rev != mvcc_revision(store_keys()) || all.leader->seal)
+        store_wake();
+    if (!all.replica)
+        return;
+    if (server_pass_messages(all.leader, all.replica))
+        store_wake();
+    server_run(all.replica);
+    if (server_pass_messages(all.replica, all.leader))
+        store_wake();
 }
 
 void store_run(void)
 {
-    struct mvcc_seal *seal = TAKE(all.seal);
-    struct error error = {0};
-
-    if (seal)
-        node_on_seal_written(all.member.node, seal, mvcc_seal_write(seal, &error), &error);
-    loop_run_once(all.loop, 0);
-    all.member.clock = world.now_ns > all.member.clock ? world.now_ns : all.member.clock;
-    if (world.now_ns - all.ticked_ns >= TICK_NS) {
-        all.ticked_ns = world.now_ns;
-        node_tick(all.member.node, world.now_ns);
+    if (world.now_ns - all.ticked_ns >= SERVER_TICK_NS)
+        tick();
+    for (unsigned runs = 0; TAKE(all.is_awake); runs++) {
+        INVARIANT(runs < RUNS_MAX);
+        loop_run_once(all.loop, 0);
+        run_members();
+        loop_run_once(all.loop, 0); /* sends what the members have answered */
+        history_record(store_keys(), all.is_calling);
     }
-    fuzz_member_run(&all.member);
-    history_record(all.member.store, all.is_calling);
 }
 
 static void on_response(void *arg, enum status st, struct slice message, struct slice text)
@@ -131,10 +84,159 @@ static void on_response(void *arg, enum status st, struct slice message, struct 
 void store_call_now(const char *path, struct slice request)
 {
     all.is_calling = true;
-    grpc_unary(all.channel, path, request, INT64_MAX, on_response, NULL);
+    grpc_unary(all.leader->channel, path, request, INT64_MAX, on_response, NULL);
     for (unsigned runs = 0; all.is_calling; runs++) {
         INVARIANT(runs < RUNS_MAX);
+        store_wake();
         store_run();
     }
     world.activity++;
+}
+
+/* ---- members ---- */
+
+/* The next server keeps the result. */
+static const char *name_next_directory(void)
+{
+    struct buf dir = {0};
+
+    buf_printf(&dir, "%s/store-%u", all.dir, all.server_count);
+    return buf_text(&dir);
+}
+
+static struct server *add_server(uint64_t cluster_id, uint64_t member_id, struct disk *disk)
+{
+    struct server_options o = {.loop = all.loop, .disk = disk, .cluster_id = cluster_id, .member_id = member_id};
+
+    INVARIANT(all.server_count < SERVERS_MAX);
+    o.dir = name_next_directory();
+    o.has_replica = world.plan.has_replica;
+    o.port = STORE_FIRST_PORT + all.server_count;
+    return all.servers[all.server_count++] = server_new(&o);
+}
+
+static void on_published(void *arg, enum status st, struct slice response)
+{
+    (void)arg, (void)response;
+    INVARIANT(st == ST_OK);
+}
+
+static void publish(struct server *s)
+{
+    const struct member *self = members_look_up(&s->member.initial, s->options.member_id);
+
+    INVARIANT(node_publish(s->member.node, self, INT64_MAX, on_published, NULL) == ST_OK);
+}
+
+static bool is_ready(const struct server *s)
+{
+    return !s || (node_members(s->member.node)->level == LEVEL_NOW && node_has_caught_up(s->member.node) &&
+                  !node_has_pending_work(s->member.node));
+}
+
+/* A member serves its clients once it has published itself, and knows all requests once the cluster's version is raised. */
+static void await_members(void)
+{
+    for (unsigned runs = 0; !is_ready(all.leader) || !is_ready(all.replica); runs++) {
+        INVARIANT(runs < RUNS_MAX);
+        if (runs % RUNS_PER_TICK == RUNS_PER_TICK - 1) {
+            world.now_ns += SERVER_TICK_NS;
+            tick();
+        }
+        run_members();
+    }
+    all.chosen = all.leader;
+    store_wake();
+}
+
+void store_start(const char *dir)
+{
+    all.dir = dir;
+    all.loop = loop_new();
+    all.hold = NODE_HOLDS_MAX;
+    all.leader = add_server(1, LEADER_ID, memory_disk_new());
+    publish(all.leader);
+    if (world.plan.has_replica) {
+        all.replica = add_server(1, REPLICA_ID, memory_disk_new());
+        publish(all.replica);
+    }
+    await_members();
+}
+
+struct loop *store_loop(void)
+{
+    return all.loop;
+}
+
+struct grpc_channel *store_channel(void)
+{
+    return all.chosen->channel;
+}
+
+struct mvcc *store_keys(void)
+{
+    return all.leader->member.store;
+}
+
+int store_connect(unsigned port)
+{
+    return server_accept(all.servers[port - STORE_FIRST_PORT]);
+}
+
+/* ---- faults ---- */
+
+void store_draw_member(void)
+{
+    if (!all.replica)
+        return;
+    all.chosen = draw_chance(60) ? all.replica : all.leader;
+    TRACE("the link leads to the %s", all.chosen == all.leader ? "leader" : "replica");
+}
+
+void store_set_lagging(bool is_lagging)
+{
+    struct node_activity a;
+
+    if (!all.replica || is_lagging == (all.hold != NODE_HOLDS_MAX))
+        return;
+    TRACE("the replica %s", is_lagging ? "lags" : "catches up");
+    node_get_activity(all.replica->member.node, &a);
+    if (is_lagging) {
+        all.hold = node_pause_applying(all.replica->member.node, a.applied_index + 1);
+        return;
+    }
+    node_resume_applying(all.replica->member.node, all.hold);
+    all.hold = NODE_HOLDS_MAX;
+    store_wake();
+}
+
+static void copy_file(DIR *from, DIR *to, const char *name)
+{
+    CLEANUP(close_cleanup) int in = openat(dirfd(from), name, O_RDONLY), out = openat(dirfd(to), name, O_WRONLY | O_CREAT, 0600);
+
+    INVARIANT(sendfile(out, in, NULL, INT32_MAX) >= 0);
+}
+
+void store_back_up(void)
+{
+    const char *dir = name_next_directory();
+    DIR *from = opendir(all.leader->options.dir), *to = mkdir(dir, 0700) == 0 ? opendir(dir) : NULL;
+
+    TRACE("a backup is taken");
+    INVARIANT(from && to);
+    for (const struct dirent *e; (e = readdir(from));)
+        if (*e->d_name != '.')
+            copy_file(from, to, e->d_name);
+    closedir(from);
+    closedir(to);
+    all.backup = memory_disk_after_kill(all.leader->options.disk);
+}
+
+void store_restore(bool keeps_cluster_id)
+{
+    TRACE("the backup is restored, with %s cluster ID", keeps_cluster_id ? "the same" : "another");
+    INVARIANT(!all.replica);
+    all.leader = add_server(all.leader->options.cluster_id + !keeps_cluster_id, LEADER_ID, TAKE(all.backup));
+    await_members();
+    history_record_restore(store_keys());
 }

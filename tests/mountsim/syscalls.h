@@ -9,7 +9,7 @@ struct open_file {
     struct inode *inode; /* NULL: closed */
     uint64_t fh, owner;
     uint32_t flags, open_flags; /* O_* and FOPEN_* */
-    bool has_flock;
+    bool is_created, has_flock;
 };
 
 int sys_stat(const struct caller *c, const char *path, struct fuse_attr *ret_attr);
@@ -27,6 +27,8 @@ int sys_close(const struct caller *c, struct open_file *f);
 /* Appends each name with its NUL. */
 int sys_list(const struct caller *c, const char *path, struct buf *ret_names);
 int sys_mkdir(const struct caller *c, const char *path);
+/* Makes a link with a fixed target. sys_stat() of a link is lstat(2). */
+int sys_symlink(const struct caller *c, const char *path);
 /* unlink(2), or rmdir(2) for a directory. */
 int sys_remove(const struct caller *c, const char *path);
 /* flags: RENAME_* */

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The mount's simulator (doc/testing.md): test_mountsim [-d] [-k] [-v] [-t SECONDS] [FIRST-SEED [COUNT]]
- *     -d  also moves directories under faults and delays, which still raises alarms
+ * The mount's simulator (doc/testing.md): test_mountsim [-k] [-v] [-t SECONDS] [FIRST-SEED [COUNT]]
  *     -k  keeps going after an alarm     -v  prints the whole trace     -t  starts no seed after that much CPU time
  */
 #include <inttypes.h>
@@ -38,9 +37,12 @@ static const char *const exception_names[EXCEPTION_COUNT] = {
     [EXCEPTION_LOCAL_RENAME] = "a call follows its inode through a local rename, as on a disk",
     [EXCEPTION_OFFLINE_LISTING] = "a listing in an outage joins the offline cache with names that the mount has shown since",
     [EXCEPTION_MOVED_CACHE] = "the target of a local rename lacks a change that another client had made at the source",
-    [EXCEPTION_REPLACED_FILE] = "after a local write, a late invalidation leaves the name to the file that another client had replaced",
+    [EXCEPTION_REPLACED_FILE] = "after a local write, a late invalidation leaves the name to another client's earlier file",
     [EXCEPTION_GAP_OF_CLAIM] = "the winner of a mkdir gets an outdated lookup until the invalidation of that name ends",
     [EXCEPTION_OPEN_BEFORE_CHMOD] = "a descriptor that was opened while the file was public reads later content, as on a disk",
+    [EXCEPTION_UNREADABLE] = "a name that has changed after the offline cache's revision is unreadable in an outage",
+    [EXCEPTION_TORN_FILE] = "a stat mixes two revisions of a file that has lost its name during a local write, or by a restore",
+    [EXCEPTION_OVERTAKEN_LISTING] = "the older of two overlapping listings stays cached",
 };
 
 /* Runs a seed in a child. Returns whether it has passed, and then fills in *ret_totals, which the child must share. */
@@ -146,10 +148,9 @@ static struct settings parse_arguments(int argc, char **argv)
 {
     struct settings s = {.first = 1, .count = QUICK_SEEDS};
 
-    for (int option; (option = getopt(argc, argv, "dkvt:")) != -1;) {
+    for (int option; (option = getopt(argc, argv, "kvt:")) != -1;) {
         if (option == '?')
             exit(2);
-        world.always_moves_directories |= option == 'd';
         s.keeps_going |= option == 'k';
         s.is_verbose |= option == 'v';
         if (option == 't')

@@ -13,6 +13,9 @@
 #define NS_PER_MICROSECOND INT64_C(1000)
 #define PREFIX "/m/"
 
+/* The call that wins a name as a lock. */
+enum claim_kind { CLAIM_MKDIR, CLAIM_EXCL, CLAIM_SYMLINK };
+
 /* The choices that hold for a whole seed. */
 struct plan {
     bool is_etcd;       /* the store offers none of raftd's extensions */
@@ -20,7 +23,9 @@ struct plan {
     bool has_keep;      /* -o keep */
     bool has_strangers; /* -o allow_other, and a second user */
     bool has_faults;
-    bool moves_directories;
+    bool has_replica; /* the store has a second member, which can lag */
+    bool has_restore;
+    enum claim_kind claim_kind;
     unsigned late_percent; /* of the responses, events and invalidations, which are delayed */
 };
 
@@ -35,6 +40,9 @@ enum exception {
     EXCEPTION_REPLACED_FILE,
     EXCEPTION_GAP_OF_CLAIM,
     EXCEPTION_OPEN_BEFORE_CHMOD,
+    EXCEPTION_UNREADABLE,
+    EXCEPTION_TORN_FILE,
+    EXCEPTION_OVERTAKEN_LISTING,
     EXCEPTION_COUNT
 };
 
@@ -50,8 +58,8 @@ extern struct world {
     struct totals totals;
     uint64_t activity; /* grows whenever a message moves; while it stands still, the clock takes longer steps */
     unsigned last_content;
+    unsigned noticed_restores; /* that the mount has logged */
     bool is_tracing;
-    bool always_moves_directories;
 } world;
 
 static inline unsigned draw(unsigned bound)
