@@ -68,18 +68,24 @@ def test_a_local_chmod_shows_no_earlier_secret(link, lagging, there, clock):
     assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat private"))
 
 
-def test_a_local_chmod_shows_no_earlier_secret_after_a_gap(link, lagging, there, keys, clock):
+@pytest.mark.parametrize("is_local", [True, False], ids=["local", "remote"])
+def test_a_chmod_shows_no_earlier_secret_after_a_gap(link, lagging, there, keys, clock, is_local):
     """The new watch is past the missed event, but the offline cache still has the old content."""
     assert read(lagging.at("private")) == b"secret\n"
     with clock.slowed(SLOWDOWN):
         write(there.at("private"), b"hello")
-        os.chmod(lagging.at("private"), 0o644)
+        if is_local:
+            os.chmod(lagging.at("private"), 0o644)
     break_link(link)
     keys.compact(keys.put(b"missed", b""))
     with link.holding("KV/Range"):
         link.passes, link.is_refusing = None, False
         wait_until("the mount has noticed the gap", lambda: "mount.events_missed" in lagging.log() or clock.advance(0.1))
         wait_until("the download has begun", lambda: link.calls[-1].endswith("KV/Range") or clock.advance(0.1))
+        if not is_local:
+            assert read(lagging.at("public")) == b"hello\n"
+            sh("chmod 644 private; echo later >public", cwd=there.path)
+            wait_until("the events have arrived", lambda: read(lagging.at("public")) == b"later\n")
         break_link(link)
     assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat private"))
 
