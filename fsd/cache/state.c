@@ -770,7 +770,7 @@ void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
 /* A response can show that a file is gone before its event does. The kernel keeps the name until that event, which may now be lost. */
 static bool may_have_cached_name(const struct ino *i)
 {
-    return i->id != INO_ROOT && (i->linked || (i->removed && i->lookups));
+    return i->id != INO_ROOT && (i->linked || (i->removed && i->lookups && !PLANTED(gap_keeps_removed_name)));
 }
 
 void state_drop_all(struct fs *fs)

@@ -186,7 +186,7 @@ static bool is_watched(const struct fs *fs, const struct ino *i)
 {
     const struct ino *named = i->heir ? i->heir : i;
 
-    return i->view->local && !fs->store->is_limited && named->known;
+    return i->view->local && !fs->store->is_limited && (named->known || PLANTED(lock_trusts_dropped_value));
 }
 
 static void finish_grant(void *arg)

@@ -9,6 +9,7 @@
 #include "common/codec.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
+#include "common/planted.h"
 #include "fskeys/request.h"
 #include "proto/patches.h"
 
@@ -106,7 +107,7 @@ static struct offline_key *store_key(struct offline_tree *t, const Mvccpb__KeyVa
 {
     struct offline_key *k = find(t, slice_of(kv->key.data, kv->key.len));
 
-    if (!kv->key.len || (k && k->kv.mod_revision > kv->mod_revision))
+    if (!kv->key.len || (k && k->kv.mod_revision + PLANTED(offline_exchange_loses_names) > kv->mod_revision))
         return NULL;
     if (k) { /* stays in place in the table, which a rewrite of the file may be iterating */
         set(t, k, kv, is_deleted);
