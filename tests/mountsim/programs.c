@@ -300,6 +300,8 @@ static void make_or_remove_directory(struct shell *sh)
 
     if (make_path(sh, p) == EEXIST)
         remove_path(sh, p);
+    else
+        sh->left_rev = history_revision(); /* the mount takes each new directory for a lock */
 }
 
 /* ---- locks ---- */

@@ -14,6 +14,7 @@
 #include "fsd/offline/offline_tree.h"
 #include "tests/mountsim/device.h"
 #include "tests/mountsim/link.h"
+#include "tests/mountsim/store.h"
 #include "tests/mountsim/world.h"
 
 #define SHOWN_VERSIONS 8u
@@ -30,18 +31,19 @@ struct append {
 
 /* The last local rename to a path. */
 struct move {
-    enum path source;
-    int64_t begun_rev, ended_rev;
+    enum path source, earlier_source; /* the second is that of the last rename to the first */
+    int64_t ended_rev;
 };
 
 static struct {
     int64_t shown_revs[PATH_COUNT][QUESTION_COUNT], written_revs[PATH_COUNT];
     struct move moves[PATH_COUNT];
     unsigned openings[PATH_COUNT];
-    bool was_created[PATH_COUNT]; /* the last local write found the name absent */
-    uint64_t listings_begun[PATH_COUNT];
-    int64_t lone_listed_revs[PATH_COUNT]; /* like shown_revs, of the listings during which no other one began */
-    int64_t opened_ns[PATH_COUNT];        /* when the last one ended */
+    bool was_created[PATH_COUNT];      /* the last local write found the name absent */
+    bool has_failed_write[PATH_COUNT]; /* the mount learns of it as of another client's */
+    uint64_t listings_begun[PATH_COUNT], listings_ended[PATH_COUNT];
+    int64_t settled_revs[PATH_COUNT][QUESTION_COUNT]; /* like shown_revs, of the answers that is_settled() accepts */
+    int64_t opened_ns[PATH_COUNT];                    /* when the last one ended */
     uint64_t renames_begun, renames_ended;
     uint64_t failed_rename_notice;                    /* the last invalidation after a rename whose outcome is unknown */
     int64_t renamed_revs[PATH_COUNT];                 /* when the last rename ended, with any result */
@@ -58,7 +60,7 @@ void rules_on_mount(void)
 {
     memset(all.shown_revs, 0, sizeof all.shown_revs);
     memset(all.written_revs, 0, sizeof all.written_revs);
-    memset(all.lone_listed_revs, 0, sizeof all.lone_listed_revs);
+    memset(all.settled_revs, 0, sizeof all.settled_revs);
     memset(all.moves, 0, sizeof all.moves);
     all.failed_rename_notice = 0;
 }
@@ -206,7 +208,9 @@ static bool had_existence(enum path p, bool exists, int64_t floor_rev)
 /* The offline cache's listing also has the names that the mount has shown or written since. Each name must be true by itself. */
 static bool is_offline_listing(const struct reading *r, struct facts answer, int64_t floor_rev)
 {
-    if (r->question != QUESTION_LIST || !world.plan.has_keep || !link_has_failed_since(r->begun_ns - RECONNECT_NS))
+    if (r->question != QUESTION_LIST || !world.plan.has_keep)
+        return false;
+    if (!link_has_failed_since(r->begun_ns - RECONNECT_NS) && !store_is_lagging())
         return false;
     for (enum path p = 0; p < PATH_COUNT; p++)
         if (path_rows[p].parent == r->path && !was_being_opened(r, p) && !had_existence(p, answer.children >> p & 1, floor_rev))
@@ -260,6 +264,8 @@ static bool is_from_source(const struct reading *r, int error, struct facts answ
         return false;
     answer.children = move_children(answer.children, r->path, m->source);
     v = find_outdated_version(r, m->source, 0, error, answer);
+    if (!v)
+        v = find_outdated_version(r, m->earlier_source, 0, error, answer);
     return v && v->rev <= m->ended_rev && r->written_rev <= m->ended_rev;
 }
 
@@ -278,7 +284,7 @@ static bool is_of_replaced_file(const struct reading *r, int error, struct facts
     if (!v->is_by_mount && v->facts.exists && all.was_created[r->path])
         return true;
     for (v++; v < versions + count && v->rev < r->written_rev; v++)
-        if (!v->is_by_mount)
+        if (!v->is_by_mount || all.has_failed_write[r->path])
             return true;
     return false;
 }
@@ -317,14 +323,23 @@ static bool is_of_torn_file(const struct reading *r, int error, struct facts ans
     return was_being_opened(r, r->path) && is_half_revision(r->path, answer);
 }
 
-/* The older of two listings that overlap can stay cached until the events between them arrive. */
-static bool is_overtaken_listing(const struct reading *r, int error, struct facts answer)
+/* An answer from a response can be ahead of the kernel's cache, or of a listing that is still on its way, until its event has arrived. */
+static bool is_settled(const struct reading *r, const struct version *v)
+{
+    enum path dir = r->question == QUESTION_LIST || r->path == PATH_TOP ? r->path : path_rows[r->path].parent;
+
+    if (all.listings_begun[dir] != all.listings_ended[dir] || has_late_notice(r))
+        return false;
+    if (r->question == QUESTION_LIST)
+        return r->listings_begun == all.listings_begun[dir];
+    return r->path != PATH_LOCK || r->left_rev != INT64_MAX || v->rev <= r->held_rev; /* or it was written during the grant */
+}
+
+static bool is_overtaken(const struct reading *r, int error, struct facts answer)
 {
     int64_t floor_rev = r->held_rev > r->written_rev ? r->held_rev : r->written_rev;
 
-    if (r->question != QUESTION_LIST || all.expects_convergence)
-        return false;
-    return find_version(r, r->path, r->lone_listed_rev > floor_rev ? r->lone_listed_rev : floor_rev, error, answer);
+    return !all.expects_convergence && find_version(r, r->path, r->settled_rev > floor_rev ? r->settled_rev : floor_rev, error, answer);
 }
 
 static bool is_excepted(const struct reading *r, int error, struct facts answer, int64_t floor_rev)
@@ -339,8 +354,8 @@ static bool is_excepted(const struct reading *r, int error, struct facts answer,
         return accept_as(EXCEPTION_GAP_OF_CLAIM);
     if (is_of_torn_file(r, error, answer))
         return accept_as(EXCEPTION_TORN_FILE);
-    if (is_overtaken_listing(r, error, answer))
-        return accept_as(EXCEPTION_OVERTAKEN_LISTING);
+    if (is_overtaken(r, error, answer))
+        return accept_as(EXCEPTION_OVERTAKEN);
     if (is_from_source(r, error, answer))
         return accept_as(EXCEPTION_MOVED_CACHE);
     if (is_of_replaced_file(r, error, answer))
@@ -363,7 +378,7 @@ static bool is_newer_than_open(const struct reading *r, struct facts answer)
 void rules_begin_reading(struct reading *r)
 {
     r->shown_rev = all.shown_revs[r->path][r->question];
-    r->lone_listed_rev = all.lone_listed_revs[r->path];
+    r->settled_rev = all.settled_revs[r->path][r->question];
     all.listings_begun[r->path] += r->question == QUESTION_LIST;
     r->listings_begun = all.listings_begun[r->path];
     r->written_rev = all.written_revs[r->path];
@@ -405,18 +420,24 @@ static const char *name_broken_rule(const struct reading *r, int error, struct f
     return find_version(r, r->path, r->shown_rev, error, answer) ? "convergence" : "going back";
 }
 
-/* Returns whether the path, or the existence of its directory, has changed after that revision. */
+static bool has_lasting_child(enum path dir, int64_t rev)
+{
+    for (enum path p = 0; p < PATH_COUNT; p++)
+        if (path_rows[p].parent == dir && !had_existence(p, false, rev))
+            return true;
+    return false;
+}
+
+/* Returns whether a file, all names of a directory, or the existence of the parent have changed after that revision. */
 static bool has_changed_after(enum path p, int64_t rev)
 {
     size_t count;
     const struct version *versions = history_versions(p, &count);
     enum path parent = path_rows[p].parent;
 
-    if (!path_rows[p].is_dir && versions[count - 1].rev > rev)
+    if (versions[count - 1].rev > rev && !has_lasting_child(p, rev))
         return true;
-    if (path_rows[p].is_dir)
-        parent = p;
-    return had_existence(parent, true, rev) && had_existence(parent, false, rev);
+    return p != PATH_TOP && had_existence(parent, true, rev) && had_existence(parent, false, rev);
 }
 
 static bool was_shown_after(enum path p, int64_t rev)
@@ -448,6 +469,7 @@ void rules_judge(const struct reading *r, int error, struct facts answer)
     int64_t floor_rev = find_floor_rev(r), *shown_rev = &all.shown_revs[r->path][r->question];
     const struct version *v;
 
+    all.listings_ended[r->path] += r->question == QUESTION_LIST;
     if (error && error != ENOENT && !(error == EACCES && r->is_by_stranger)) {
         rules_judge_error(question_names[r->question], error);
         judge_outage(r, error);
@@ -469,8 +491,8 @@ void rules_judge(const struct reading *r, int error, struct facts answer)
         return;
     if (v->rev > *shown_rev)
         *shown_rev = v->rev;
-    if (r->question == QUESTION_LIST && r->listings_begun == all.listings_begun[r->path])
-        all.lone_listed_revs[r->path] = *shown_rev;
+    if (is_settled(r, v) && v->rev > all.settled_revs[r->path][r->question])
+        all.settled_revs[r->path][r->question] = v->rev;
 }
 
 /* ---- writes ---- */
@@ -499,28 +521,45 @@ static void raise_written_rev(enum path p, int64_t begun_rev)
         all.written_revs[p] = rev;
 }
 
+static void end_rename(const struct writing *w, int error)
+{
+    struct move before[PATH_COUNT];
+
+    memcpy(before, all.moves, sizeof before);
+    all.renames_ended++;
+    if (error == ETIMEDOUT)
+        all.failed_rename_notice = device_mount()->teller.last;
+    for (enum path p = 0; p < PATH_COUNT; p++) {
+        enum path source = path_counterpart(p, w->from, w->to);
+
+        if (!(w->paths >> p & 1))
+            continue;
+        all.renamed_revs[p] = history_revision();
+        if (!error)
+            all.moves[p] = (struct move){source, before[source].ended_rev ? before[source].source : source, history_revision()};
+    }
+}
+
 void rules_end_writing(const struct writing *w, int error)
 {
-    all.renames_ended += w->is_rename;
-    if (w->is_rename && error == ETIMEDOUT)
-        all.failed_rename_notice = device_mount()->teller.last;
+    if (w->is_rename)
+        end_rename(w, error);
     world.totals.judged += !error;
     for (enum path p = 0; p < PATH_COUNT; p++) {
         if (!(w->paths >> p & 1))
             continue;
         if (!error)
             raise_written_rev(p, w->begun_rev);
-        if (w->is_rename)
-            all.renamed_revs[p] = history_revision();
-        if (w->is_rename && !error)
-            all.moves[p] = (struct move){path_counterpart(p, w->from, w->to), w->begun_rev, history_revision()};
+        all.has_failed_write[p] |= error == ETIMEDOUT;
         if (w->is_opening) {
             all.was_created[p] = w->has_created;
             all.openings[p]--;
             all.opened_ns[p] = world.now_ns + (error == ETIMEDOUT || error == EHOSTUNREACH ? FAILED_CLOSING_NS : 0);
         }
     }
-    if (error && error != ENOENT && error != EEXIST && error != ENOTEMPTY && error != EINTR && !(error == EBUSY && w->is_rename))
+    if (w->is_rename && (error == EBUSY || (error == EXDEV && world.plan.has_faults))) /* a file below it has a commit that waits */
+        return;
+    if (error && error != ENOENT && error != EEXIST && error != ENOTEMPTY && error != EINTR)
         rules_judge_error("a change", error);
 }
 

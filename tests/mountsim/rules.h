@@ -19,7 +19,7 @@ struct reading {
     int64_t left_rev;   /* the revision at which the caller last left a lock, whose release may have failed; INT64_MAX: it holds one */
     int64_t opened_rev; /* the store's revision when the open of a read returned */
     /* Set by rules_begin_reading(). */
-    int64_t shown_rev, lone_listed_rev, written_rev, begun_rev;
+    int64_t shown_rev, settled_rev, written_rev, begun_rev;
     uint64_t renames_ended, listings_begun;
     int64_t begun_ns;
     uint64_t notices_done; /* the number of the last invalidation, if all had reached the kernel; else 0 */

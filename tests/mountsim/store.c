@@ -193,11 +193,16 @@ void store_draw_member(void)
     TRACE("the link leads to the %s", all.chosen == all.leader ? "leader" : "replica");
 }
 
+bool store_is_lagging(void)
+{
+    return all.hold != NODE_HOLDS_MAX;
+}
+
 void store_set_lagging(bool is_lagging)
 {
     struct node_activity a;
 
-    if (!all.replica || is_lagging == (all.hold != NODE_HOLDS_MAX))
+    if (!all.replica || is_lagging == store_is_lagging())
         return;
     TRACE("the replica %s", is_lagging ? "lags" : "catches up");
     node_get_activity(all.replica->member.node, &a);

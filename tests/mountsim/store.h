@@ -31,6 +31,7 @@ void store_call_now(const char *path, struct slice request);
 void store_draw_member(void);
 /* Stops or resumes applying entries on the replica, as a stalled disk does. */
 void store_set_lagging(bool is_lagging);
+bool store_is_lagging(void);
 
 void store_back_up(void);
 /* Replaces the store by its backup. raftctl's restore makes a new cluster ID; etcd's restore and a copied data directory keep it. */

@@ -42,7 +42,7 @@ static const char *const exception_names[EXCEPTION_COUNT] = {
     [EXCEPTION_OPEN_BEFORE_CHMOD] = "a descriptor that was opened while the file was public reads later content, as on a disk",
     [EXCEPTION_UNREADABLE] = "a name that has changed after the offline cache's revision is unreadable in an outage",
     [EXCEPTION_TORN_FILE] = "a stat mixes two revisions of a file that has lost its name during a local write, or by a restore",
-    [EXCEPTION_OVERTAKEN_LISTING] = "the older of two overlapping listings stays cached",
+    [EXCEPTION_OVERTAKEN] = "an answer goes back behind one that overlapped a listing or a late invalidation",
 };
 
 /* Runs a seed in a child. Returns whether it has passed, and then fills in *ret_totals, which the child must share. */
