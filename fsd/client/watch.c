@@ -255,7 +255,7 @@ static void take(struct fs *fs, Etcdserverpb__WatchResponse *r)
         return; /* of another store */
     if (r->created)
         on_created(fs, r);
-    else if (!r->n_events && r->header)
+    else if (!r->n_events && r->header && fs->watch->created == fs->watch->count) /* it holds only for the watches that exist */
         on_progress(fs, r);
     on_events(fs, r);
     if (fs->watch->is_up)

@@ -9,7 +9,7 @@ import h2c
 import programs
 import pytest
 import servers
-from access.half_watch import HalfWatch
+from access.half_watch import EVENTS, HalfWatch
 from access.local_users import run_as_user
 from conftest import ETCD, read, refusal, sh, wait_until, write
 from file_calls import exchange
@@ -20,6 +20,7 @@ pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 # Of the mount's clock. After 0.5 s without a response, a mount reads its offline cache and opens a new watch, which HalfWatch lets pass.
 SLOWDOWN = 30
 UNAVAILABLE = 14  # a gRPC code
+CREATED = 3  # a field of WatchResponse
 CONTENT = b"content " * 10
 
 
@@ -169,6 +170,49 @@ def test_the_move_of_a_large_directory_does_not_wait_for_its_content(store, ther
             wait_until("the rename returns", lambda: moving.done() or (clock.now() < until and clock.advance(0.02)))
         moving.result()
         assert os.path.isdir(there.linearizable("old"))
+
+
+class OnlyFirstWatch(Gateway):
+    """Once `is_partial` is set, a watch stream gets only its first request, which creates the watch of the files."""
+
+    is_partial, stream, progress = False, None, 0
+
+    def _frames(self, sock):
+        is_response = sock.getpeername()[1] == self.server_port
+        for head, payload in super()._frames(sock):
+            if not self.is_partial or head[3] != h2c.DATA:
+                yield head, payload
+            elif is_response:
+                yield head, payload
+                self.progress += head[5:] == self.stream and not {CREATED, EVENTS} & h2c.parse(payload[5 : message_end(payload)]).keys()
+            elif not self.stream and self.calls[-1].endswith("Watch/Watch"):
+                self.stream = head[5:]
+                yield message_end(payload).to_bytes(3, "big") + head[3:], payload[: message_end(payload)]
+            elif head[5:] != self.stream:
+                yield head, payload
+
+
+def message_end(payload):
+    return 5 + int.from_bytes(payload[1:5], "big")
+
+
+@pytest.mark.parametrize("store", ["raftd"], indirect=True)
+def test_a_compaction_during_the_start_of_the_watch_loses_no_chmod(store, there, keys, mount_on, tmp_path, clock):
+    """raftd reports its progress at a compaction, which says nothing about the watches that it has yet to create."""
+    sh("echo hello >f; chmod 644 f", cwd=there.path)
+    with OnlyFirstWatch(store.leader().client_port) as link:
+        mount = mount_on(None, "allow_other", f"keep={tmp_path}", source=link.url, clock=clock)
+        mount.wait_idle()
+        break_link(link)
+        sh("chmod 600 f; echo secret >f", cwd=there.path)
+        link.is_partial, link.is_refusing = True, False
+        wait_until("the watch begins", lambda: link.stream or clock.advance(0.1))
+        wait_until("raftd reports its progress", lambda: link.progress or keys.compact(keys.put(b"other", b"")) and False)
+        mount.counters()  # its reply follows that report
+        break_link(link)
+        link.is_partial = False
+        heal(link, mount, clock)
+        assert "secret" not in during_outage(link, mount, clock, lambda: run_as_user(mount, "cat f"))
 
 
 def test_a_write_during_a_download_of_the_cache_shows_in_an_outage(link, keys, mount_on, tmp_path, clock):
