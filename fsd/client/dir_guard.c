@@ -2,7 +2,6 @@
 #include "fsd/client/dir_guard.h"
 
 #include "common/cleanup.h"
-#include "common/crc32c.h"
 #include "common/planted.h"
 #include "fsd/client/store.h"
 
@@ -27,22 +26,17 @@ static bool is_read(const struct op *op)
     return op->call.repeatable;
 }
 
-static uint32_t checksum_of(const struct ino *dir)
-{
-    return crc32c(0, ino_key(dir).data, ino_key(dir).len);
-}
-
 bool dir_guard_parent_has_moved(const struct op *op)
 {
     const struct op_guard *g = &op->call.guard;
 
-    return g->count && g->dirs[0] == op->parent && g->checksums[0] != checksum_of(op->parent);
+    return g->count && g->dirs[0] == op->parent && g->checksums[0] != ino_key_checksum(op->parent);
 }
 
 /* This mount's exchange gives both directories the same identity, so only the key shows that a request has reached the other one. */
 static bool has_reached_successor(const struct op_guard *g, unsigned n, const struct dir_keys *now)
 {
-    return now->rev >= g->dirs[n]->identity.seen.rev && g->checksums[n] != checksum_of(g->dirs[n]) && !PLANTED(exchange_overtakes_call);
+    return now->rev >= g->dirs[n]->identity.seen.rev && g->checksums[n] != ino_key_checksum(g->dirs[n]) && !PLANTED(exchange_overtakes_call);
 }
 
 static bool needs_guard(const struct op *op, const struct ino *dir)
@@ -70,7 +64,7 @@ static void guard_directory(struct op *op, struct ino *dir, struct buf *txn)
         return;
     seen = &dir->identity.seen;
     g->compared[g->count] = *seen;
-    g->checksums[g->count] = checksum_of(dir);
+    g->checksums[g->count] = ino_key_checksum(dir);
     g->dirs[g->count++] = dir;
     attributes_stamp_key(ino_key(dir), &stamp);
     add_ranges(dir, buf_slice(&stamp), TXN_THEN, txn);

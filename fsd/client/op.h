@@ -44,6 +44,7 @@ struct op_call {
     bool expects_denial; /* the caller has a fallback for ST_PERMISSION_DENIED, so that is not logged */
     unsigned fences;     /* the number of its caller's locks that a write depends on (fence.h) */
     struct op_guard guard;
+    uint32_t ino_checksum; /* of op->ino's key when the request was built */
     op_then_fn then;
     int64_t sent_ns;
     int64_t pause_ns; /* before the retry */
@@ -248,7 +249,10 @@ static inline bool op_retries_future_rev(struct op *op, enum status st)
     op->linearizable = op->linearizable || again;
     return again;
 }
-/* Sets op->rev. Returns true if the response is older than one already seen, or reveals a restore. The caller then repeats its read. */
+/*
+ * Sets op->rev. Returns true if the response is older than one already seen, reveals a restore, or is for a key that a local rename has
+ * taken from op->ino. The caller then repeats its read.
+ */
 bool op_is_behind(struct op *op, const struct view *view, const Etcdserverpb__ResponseHeader *h);
 
 static inline int32_t op_pid(const struct op *op)

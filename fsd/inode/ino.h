@@ -14,6 +14,7 @@
 #include <sys/queue.h>
 #include <uthash.h>
 
+#include "common/crc32c.h"
 #include "common/slice.h"
 #include "fsd/inode/absent_names.h"
 #include "fsd/inode/dir_identity.h"
@@ -124,6 +125,12 @@ struct ino {
 static inline struct slice ino_key(const struct ino *i)
 {
     return slice_of(i->tag + 2, i->tag_len - 2 - (i->view->rev ? sizeof i->view->rev : 0));
+}
+
+/* A local rename changes the key, and so the checksum. */
+static inline uint32_t ino_key_checksum(const struct ino *i)
+{
+    return crc32c(0, ino_key(i).data, ino_key(i).len);
 }
 
 static inline bool ino_is_open(const struct ino *i)

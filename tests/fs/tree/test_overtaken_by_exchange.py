@@ -7,7 +7,7 @@ import contextlib
 import os
 
 import pytest
-from conftest import sh, wait_until
+from conftest import read, sh, wait_until, write
 from file_calls import exchange
 from late_events import other, proxy  # noqa: F401
 
@@ -52,3 +52,13 @@ def test_a_removal_takes_no_file_of_the_other_directory(proxy, mount, other):
 
 def test_a_listing_has_no_name_of_the_other_directory(proxy, mount):
     assert overtake(proxy, mount, os.listdir) == ["one"]
+
+
+def test_a_file_gets_no_content_of_the_other_directory(proxy, mount, other):
+    """A listing brings only the size of a long file, so the open has to read it."""
+    for name in "de":
+        write(other.at(name, "long"), name.encode() * 100_000)
+    mount.wait_idle()
+    assert "long" in os.listdir(mount.at("d"))
+    overtake(proxy, mount, lambda fd: os.close(os.open("long", os.O_RDONLY, dir_fd=fd)))
+    assert set(read(mount.at("e/long"))) == set(b"d")
