@@ -32,6 +32,24 @@ def test_a_new_private_file_is_not_public_between_its_event_and_its_response(sto
     assert found == "600\n"
 
 
+def test_a_new_file_gets_a_later_overwrite_before_the_response_to_its_creation(store, keys, mount_on, clock):
+    with LateResponse(store.leader().client_port) as link, concurrent.futures.ThreadPoolExecutor(2) as pool:
+        mount = mount_on(None, source=link.url, clock=clock)
+        mount.wait_idle()
+        with clock.slowed(), open(mount.at(".watch/f"), "rb") as events:
+            writing = pool.submit(write, mount.at("f"), b"late")
+            events.readline()
+            keys.put(b"f", b"overwritten")
+            events.readline()
+            calls = len(link.calls)
+            stat = pool.submit(os.path.getsize, mount.at("f"))
+            wait_until("the stat has ended, or waits for the store", lambda: stat.done() or len(link.calls) > calls)
+            link.is_released.set()
+            keys.put(b"g", b"")  # its event makes the proxy send the responses
+            writing.result()
+    assert stat.result() == len(b"overwritten")
+
+
 def test_a_write_shows_that_another_machine_has_restored_the_default_mode(store, there, keys, mount_on):
     sh("echo old >f; chmod 600 f", cwd=there.path)
     with HalfWatch(store.leader().client_port) as link:
