@@ -270,7 +270,7 @@ void caches_notify(int code, struct slice body)
 void caches_init(void)
 {
     all.version = 1;
-    all.root = inode_ref(new_inode(FUSE_ROOT_ID, S_IFDIR));
+    all.root = inode_ref(new_inode(FUSE_ROOT_ID, S_IFDIR | 0755)); /* as after the first stat */
 }
 
 void caches_shrink(void)

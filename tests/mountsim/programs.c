@@ -26,6 +26,7 @@ struct shell {
     int64_t held_rev, left_rev;
     bool holds_claim;
     struct open_file held; /* stays open across commands */
+    enum path held_path;
 };
 
 static unsigned claim_users;
@@ -151,17 +152,27 @@ static void poll_all(struct shell *sh)
     }
 }
 
+static void close_held(struct shell *sh)
+{
+    if (!sh->held.inode)
+        return;
+    sys_close(&sh->self, &sh->held);
+    rules_note_kept_open(sh->held_path, false);
+}
+
 /* A daemon keeps a file open while it changes. */
 static void hold_open(struct shell *sh)
 {
     enum path p = draw_chance(20) ? PATH_LOG : draw_file();
     CLEANUP(buf_fini) struct buf content = {0};
 
-    if (sh->held.inode)
-        sys_close(&sh->self, &sh->held);
+    close_held(sh);
     TRACE("%d keeps /%s open", sh->self.pid, path_rows[p].path);
-    if (!sys_open(&sh->self, path_rows[p].path, O_RDONLY, 0, &sh->held))
-        sys_read_all(&sh->self, &sh->held, &content);
+    if (sys_open(&sh->self, path_rows[p].path, O_RDONLY, 0, &sh->held))
+        return;
+    sh->held_path = p;
+    rules_note_kept_open(p, true);
+    sys_read_all(&sh->self, &sh->held, &content);
 }
 
 /* ---- writing ---- */
@@ -265,7 +276,7 @@ static void change_mode(struct shell *sh)
 {
     const struct caller *c = spawn(sh, sh->self.uid);
     enum path p = draw_file();
-    struct writing w = {.paths = bit_of(p)};
+    struct writing w = {.paths = bit_of(p), .is_chmod = true};
 
     begin(c, &w, "chmod", p);
     end(c, &w, sys_chmod(c, path_rows[p].path, draw_mode()));
@@ -456,8 +467,7 @@ void programs_run_shell(unsigned number, int64_t until_ns)
         commands[draw_weighted(weights, COUNT_OF(commands))](&sh);
         task_sleep(draw_time_ns(NS_PER_MS / 10, PAUSE_NS_MAX));
     }
-    if (sh.held.inode)
-        sys_close(&sh.self, &sh.held);
+    close_held(&sh);
 }
 
 /* stat comes first, because the other calls can repair its result. */

@@ -39,7 +39,9 @@ static struct {
     int64_t shown_revs[PATH_COUNT][QUESTION_COUNT], written_revs[PATH_COUNT];
     struct move moves[PATH_COUNT];
     unsigned openings[PATH_COUNT];
-    bool was_created[PATH_COUNT];      /* the last local write found the name absent */
+    int64_t late_revs[PATH_COUNT];    /* the last local write went on to another client's file of this revision or later */
+    int64_t changed_revs[PATH_COUNT]; /* when the last local change ended, even one that left the facts as they were */
+    int kept_open[PATH_COUNT];
     bool has_failed_write[PATH_COUNT]; /* the mount learns of it as of another client's */
     uint64_t listings_begun[PATH_COUNT], listings_ended[PATH_COUNT];
     int64_t settled_revs[PATH_COUNT][QUESTION_COUNT]; /* like shown_revs, of the answers that is_settled() accepts */
@@ -279,11 +281,11 @@ static bool is_of_replaced_file(const struct reading *r, int error, struct facts
     const struct version *versions = history_versions(r->path, &count);
     const struct version *v = find_outdated_version(r, r->path, r->held_rev, error, answer);
 
-    if (!v || !has_late_notice(r) || v->rev >= r->written_rev)
+    if (!v || !has_late_notice(r) || v->rev >= all.changed_revs[r->path])
         return false;
-    if (!v->is_by_mount && v->facts.exists && all.was_created[r->path])
+    if (!v->is_by_mount && v->facts.exists && all.late_revs[r->path] && v->rev >= all.late_revs[r->path])
         return true;
-    for (v++; v < versions + count && v->rev < r->written_rev; v++)
+    for (v++; v < versions + count && v->rev <= all.changed_revs[r->path]; v++)
         if (!v->is_by_mount || all.has_failed_write[r->path])
             return true;
     return false;
@@ -313,13 +315,15 @@ static bool is_half_revision(enum path p, struct facts answer)
     return false;
 }
 
-/* A file that loses its name between the two events of a revision is not read again while it is written, or after a restore. */
+/* A file that loses its name between the two events of a revision is not read again while it is open, or after a restore. */
 static bool is_of_torn_file(const struct reading *r, int error, struct facts answer)
 {
     if (error || r->question != QUESTION_STAT)
         return false;
     if (world.noticed_restores && has_late_notice(r))
         return !find_version(r, r->path, 0, 0, answer);
+    if (all.kept_open[r->path] && had_existence(r->path, false, r->shown_rev))
+        return find_version(r, r->path, r->held_rev, 0, answer); /* it gets the mode of its content's revision */
     return was_being_opened(r, r->path) && is_half_revision(r->path, answer);
 }
 
@@ -339,7 +343,11 @@ static bool is_overtaken(const struct reading *r, int error, struct facts answer
 {
     int64_t floor_rev = r->held_rev > r->written_rev ? r->held_rev : r->written_rev;
 
-    return !all.expects_convergence && find_version(r, r->path, r->settled_rev > floor_rev ? r->settled_rev : floor_rev, error, answer);
+    if (all.expects_convergence)
+        return false;
+    if (r->settled_rev > floor_rev && (link_get_state() != LINK_UP || !has_late_notice(r))) /* the kernel ignores overlapping replies */
+        floor_rev = r->settled_rev;
+    return find_version(r, r->path, floor_rev, error, answer);
 }
 
 static bool is_excepted(const struct reading *r, int error, struct facts answer, int64_t floor_rev)
@@ -508,14 +516,14 @@ void rules_begin_writing(struct writing *w)
 }
 
 /* The write is that version or a later one. */
-static void raise_written_rev(enum path p, int64_t begun_rev)
+static void raise_written_rev(const struct writing *w, enum path p)
 {
     size_t count;
     const struct version *versions = history_versions(p, &count);
     int64_t rev = 0;
 
-    for (size_t at = count; at-- > 0 && versions[at].rev > begun_rev;)
-        if (versions[at].is_by_mount)
+    for (size_t at = count; at-- > 0 && versions[at].rev > w->begun_rev;)
+        if (versions[at].is_by_mount && (!w->is_chmod || versions[at].facts.mode != versions[at - 1].facts.mode))
             rev = versions[at].rev;
     if (rev > all.written_revs[p])
         all.written_revs[p] = rev;
@@ -548,11 +556,13 @@ void rules_end_writing(const struct writing *w, int error)
     for (enum path p = 0; p < PATH_COUNT; p++) {
         if (!(w->paths >> p & 1))
             continue;
-        if (!error)
-            raise_written_rev(p, w->begun_rev);
+        if (!error) {
+            raise_written_rev(w, p);
+            all.changed_revs[p] = history_revision();
+        }
         all.has_failed_write[p] |= error == ETIMEDOUT;
         if (w->is_opening) {
-            all.was_created[p] = w->has_created;
+            all.late_revs[p] = w->has_created ? 1 : w->begun_rev + 1;
             all.openings[p]--;
             all.opened_ns[p] = world.now_ns + (error == ETIMEDOUT || error == EHOSTUNREACH ? FAILED_CLOSING_NS : 0);
         }
@@ -561,6 +571,11 @@ void rules_end_writing(const struct writing *w, int error)
         return;
     if (error && error != ENOENT && error != EEXIST && error != ENOTEMPTY && error != EINTR)
         rules_judge_error("a change", error);
+}
+
+void rules_note_kept_open(enum path p, bool is_open)
+{
+    all.kept_open[p] += is_open ? 1 : -1;
 }
 
 void rules_note_append(const struct writing *w, unsigned number, bool is_acknowledged)

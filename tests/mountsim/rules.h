@@ -42,13 +42,16 @@ struct writing {
     uint32_t paths;     /* a bit for each */
     bool is_rename;     /* it takes an inode to another path */
     bool is_opening;    /* it may create or truncate a file, which shows before it is committed */
-    bool has_created;   /* its open has found no file */
-    uint32_t size;      /* of the content that it writes */
+    bool is_chmod;
+    bool has_created; /* its open has found no file */
+    uint32_t size;    /* of the content that it writes */
     int64_t begun_rev;
 };
 
 void rules_begin_writing(struct writing *w);
 void rules_end_writing(const struct writing *w, int error);
+/* Reports that a daemon has opened the path and keeps it open, or has closed it. */
+void rules_note_kept_open(enum path p, bool is_open);
 /* Checks the error of a call that says nothing about the tree. */
 void rules_judge_error(const char *call, int error);
 

@@ -41,7 +41,7 @@ static const char *const exception_names[EXCEPTION_COUNT] = {
     [EXCEPTION_GAP_OF_CLAIM] = "the winner of a mkdir gets an outdated lookup until the invalidation of that name ends",
     [EXCEPTION_OPEN_BEFORE_CHMOD] = "a descriptor that was opened while the file was public reads later content, as on a disk",
     [EXCEPTION_UNREADABLE] = "a name that has changed after the offline cache's revision is unreadable in an outage",
-    [EXCEPTION_TORN_FILE] = "a stat mixes two revisions of a file that has lost its name during a local write, or by a restore",
+    [EXCEPTION_TORN_FILE] = "a stat mixes two revisions of a file that has lost its name while it was open, or by a restore",
     [EXCEPTION_OVERTAKEN] = "an answer goes back behind one that overlapped a listing or a late invalidation",
 };
 
