@@ -115,7 +115,8 @@ WORKLOADS = {
         [(0, f"mkdir $D/n && echo $i >$D/n/f && {EXCHANGE} $D/n $D/d && mv $D/n $D/old$i")],
         ((1, "cat $D/d/f"), (2, "ls -l $D/d"), (2, "echo x >>$D/d/log")),
         races=(f"log': {ENOENT}", f"d/log: {ENOENT}"),  # ls reports a failed stat or getxattr
-        refused=(WRITE_ERROR,),  # the log has moved away with its directory
+        # The log has moved away with its directory, or a starved call has met two exchanges, of which the kernel retries one.
+        refused=(WRITE_ERROR, "d/log: ", "ls: ", "cat: "),
     ),
     # The last writer waits for more than a second between its open and its write.
     "flock+output": Workload(":", everywhere("flock $D/lock sh -c 'sleep 0.6; echo done' >$D/out"), rounds=2),
