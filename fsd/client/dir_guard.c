@@ -36,7 +36,8 @@ bool dir_guard_parent_has_moved(const struct op *op)
 /* This mount's exchange gives both directories the same identity, so only the key shows that a request has reached the other one. */
 static bool has_reached_successor(const struct op_guard *g, unsigned n, const struct dir_keys *now)
 {
-    return now->rev >= g->dirs[n]->identity.seen.rev && g->checksums[n] != ino_key_checksum(g->dirs[n]) && !PLANTED(exchange_overtakes_call);
+    return now->rev >= g->dirs[n]->identity.seen.rev && g->checksums[n] != ino_key_checksum(g->dirs[n]) &&
+           !PLANTED(exchange_overtakes_call);
 }
 
 static bool needs_guard(const struct op *op, const struct ino *dir)

@@ -29,8 +29,8 @@ struct op_guard {
     struct ino *dirs[2];
     struct dir_keys compared[2];
     uint32_t checksums[2]; /* of their keys when the request was built */
-    size_t request_len; /* without the guard and the fences */
-    op_then_fn then;    /* the caller's, for a write */
+    size_t request_len;    /* without the guard and the fences */
+    op_then_fn then;       /* the caller's, for a write */
 };
 
 /* A request to the store. */
