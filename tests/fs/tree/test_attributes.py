@@ -116,9 +116,9 @@ def test_git_works(two):
     )
     assert sh("HOME=$PWD git -C repo status --porcelain", cwd=one.path).stdout == ""
     assert sh("HOME=$PWD git -C repo ls-files -s | cut -c1-6", cwd=one.path).stdout.split() == ["100644", "120000", "100755"]
-    look = "export HOME=$PWD; git -C repo log --format=%s && git -C repo status --porcelain && echo clean"
-    wait_until("the other mount is as clean", lambda: sh(look, cwd=other.path, check=False).stdout == "second\nfirst\nclean\n")
-    sh("HOME=$PWD git -C repo checkout -q HEAD~1; HOME=$PWD git -C repo fsck", cwd=other.path)
+    other.wait_idle()  # a lagging member can have both commits, and still the index.lock of git status
+    assert sh("export HOME=$PWD; git -C repo log --format=%s && git -C repo status --porcelain", cwd=other.path).stdout == "second\nfirst\n"
+    sh("export HOME=$PWD; git -C repo checkout -q HEAD~1 && git -C repo fsck", cwd=other.path)
     assert read(other.at("repo", "f")) == b"one\n"
 
 
