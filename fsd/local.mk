@@ -200,6 +200,11 @@ test_fsd_attributes_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 test_fsd_tables_SOURCES = tests/unit/test_fsd_tables.c tests/unit/check.h
 test_fsd_tables_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 
+check_PROGRAMS += test_fsd_shown_names
+TESTS += test_fsd_shown_names
+test_fsd_shown_names_SOURCES = tests/unit/fsd/test_fsd_shown_names.c tests/unit/check.h
+test_fsd_shown_names_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
+
 check_PROGRAMS += test_fsd_health
 TESTS += test_fsd_health
 test_fsd_health_SOURCES = tests/unit/fsd/test_fsd_health.c tests/unit/check.h

@@ -134,7 +134,7 @@ static bool would_go_back(const struct fs *fs, struct slice key)
 static int64_t find_unmet_claim_rev(const struct op *op)
 {
     struct shown_names *names = offline_cache_names(op->fs, INT64_MAX);
-    int64_t rev = LIST_EMPTY(&names->claims) ? 0 : shown_names_claim_rev(names, process_group(op_pid(op)));
+    int64_t rev = names->claim_rev ? shown_names_claim_rev(names, process_group(op_pid(op))) : 0;
 
     return rev && !offline_cache_has_all_before(op->fs, rev) && !PLANTED(winner_reads_offline_cache) ? rev : 0;
 }

@@ -197,10 +197,21 @@ void shown_names_visit(struct shown_names *t, struct slice prefix, void (*visit_
 
 /* ---- claims ---- */
 
+static int64_t *unnamed_claim_rev(struct shown_names *t, int32_t group)
+{
+    return &t->unnamed_claim_revs[(uint32_t)group % SHOWN_CLAIM_SLOTS];
+}
+
 void shown_names_note_claim(struct shown_names *t, struct slice key, int32_t group, int64_t rev)
 {
-    struct shown_claim *c = mem_zero(sizeof *c + key.len);
+    struct shown_claim *c;
 
+    raise_rev(&t->claim_rev, rev);
+    if (is_full(t)) {
+        raise_rev(unnamed_claim_rev(t, group), rev);
+        return;
+    }
+    c = mem_zero(sizeof *c + key.len);
     c->group = group;
     c->rev = rev;
     c->key_len = key.len;
@@ -212,7 +223,7 @@ void shown_names_note_claim(struct shown_names *t, struct slice key, int32_t gro
 int64_t shown_names_claim_rev(struct shown_names *t, int32_t group)
 {
     const struct shown_claim *c;
-    int64_t rev = 0;
+    int64_t rev = *unnamed_claim_rev(t, group);
 
     LIST_FOREACH (c, &t->claims, link)
         if (c->group == group && c->rev > rev && shown_names_find(t, slice_of(c->key, c->key_len)).absent_rev <= c->rev)
@@ -235,10 +246,13 @@ static void drop_names(struct shown_names *t, struct shown_dir *d, int64_t rev)
     }
 }
 
-void shown_names_drop(struct shown_names *t, int64_t rev)
+static void drop_claims(struct shown_names *t, int64_t rev)
 {
-    struct shown_dir *d, *next;
-
+    if (t->claim_rev <= rev)
+        t->claim_rev = 0;
+    for (size_t n = 0; n < SHOWN_CLAIM_SLOTS; n++)
+        if (t->unnamed_claim_revs[n] <= rev)
+            t->unnamed_claim_revs[n] = 0;
     for (struct shown_claim *c = LIST_FIRST(&t->claims), *later; c; c = later) {
         later = LIST_NEXT(c, link);
         if (c->rev > rev)
@@ -247,6 +261,14 @@ void shown_names_drop(struct shown_names *t, int64_t rev)
         LIST_REMOVE(c, link);
         free(c);
     }
+}
+
+void shown_names_drop(struct shown_names *t, int64_t rev)
+{
+    struct shown_dir *d, *next;
+
+    if (t->claim_rev)
+        drop_claims(t, rev);
     HASH_ITER (hh, t->dirs, d, next) {
         drop_names(t, d, rev);
         if (d->listed_rev > rev)

@@ -12,11 +12,15 @@
 
 /* About 400,000 names. Beyond it, new ones are not recorded until the cache has caught up, and an outage can take those back. */
 #define SHOWN_NAMES_BYTES_MAX (64u << 20)
+#define SHOWN_CLAIM_SLOTS 256u
 
 /* A zeroed table is empty. */
 struct shown_names {
     struct shown_dir *dirs;
     LIST_HEAD(, shown_claim) claims;
+    /* The newest claims that a full table has not recorded, by process group modulo the number of slots. They outlast their names. */
+    int64_t unnamed_claim_revs[SHOWN_CLAIM_SLOTS];
+    int64_t claim_rev; /* of the newest claim of any group; 0: there is none */
     size_t bytes;
 };
 
@@ -42,7 +46,7 @@ void shown_names_visit(struct shown_names *t, struct slice prefix, void (*visit_
 
 /* Records that a process of this group has won the name at revision rev. */
 void shown_names_note_claim(struct shown_names *t, struct slice key, int32_t group, int64_t rev);
-/* Returns the revision of the group's newest claim whose name has not been absent since, or 0. */
+/* Returns the revision of the group's newest claim whose name has not been absent since, or 0. A full table can return more. */
 int64_t shown_names_claim_rev(struct shown_names *t, int32_t group);
 
 /* Drops what is not newer than rev. INT64_MAX frees the table. */
