@@ -383,6 +383,7 @@ static void fs_end(struct fs *fs)
     watch_readers_stop(fs);
     locks_stop(fs);
     readahead_release(fs);
+    buf_fini(&fs->cache->early_events);
     mode_history_clear(fs);
     ino_table_fini(&fs->table);
     arena_fini(&fs->arena);

@@ -33,6 +33,7 @@ static void on_events(struct fs *fs, const struct watch_batch *b)
         attr_on_event(fs, e);
     }
     apply_files(fs, b, next_file, INT64_MAX);
+    torn_apply_early_events(fs);
     if (!b->cut_rev)
         (void)torn_request_progress(fs);
 }
@@ -42,6 +43,7 @@ static void on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t co
     (void)cut_rev;
     for (size_t n = 0; n < count; n++) {
         attr_on_event(fs, events[n]);
+        torn_save_early_event(fs, events[n]);
         listed_on_attribute_event(fs, events[n]);
     }
     if (!fs->store->reports_sizes) /* raftd also reports the revision on the watch of the files */
@@ -113,6 +115,7 @@ static void forget_all(struct fs *fs)
 
 static void on_gap(struct fs *fs, const struct watch_gap *gap)
 {
+    buf_fini(&fs->cache->early_events);
     if (gap->is_restored) {
         fs->cache->large_rev = fs->cache->progress_rev = 0;
         forget_all(fs);

@@ -13,6 +13,7 @@ struct cache_state {
     int64_t large_rev;            /* the last revision that arrived in several responses */
     int64_t progress_rev;         /* all watches have delivered the events up to this revision */
     int64_t torn_rev;             /* of this stream's newest event that has torn an inode (torn.h) */
+    struct buf early_events;      /* attribute events that wait for the watch of the files (torn.h): 4 bytes of length, Event, ... */
     uint64_t won_first, won_last; /* the notices that were undelivered when a name was last won (fsd/tree/won_name.h) */
     bool is_dropped;              /* everything was dropped while the watch was down, and it still is, so nothing is cached */
     const char *broken_rule;      /* that was logged last (fsd/inode/ino_check.h), or NULL */

@@ -11,6 +11,8 @@
 
 #include "fsd/client/op.h"
 
+#define EARLY_EVENTS_BYTES_MAX (256u << 10) /* beyond it, the next stat or open reads the attributes */
+
 bool torn_is(const struct fs *fs, const struct ino *i);
 /* Records that the inode has new content, and that its attributes may have changed at any revision up to rev. */
 void torn_await_attributes(struct ino *i, int64_t rev);
@@ -18,6 +20,12 @@ void torn_await_attributes(struct ino *i, int64_t rev);
 void torn_await_content(struct fs *fs, struct slice key, int64_t rev);
 /* Call it after revision rev has changed the inode, so that a progress request follows the events of that revision. */
 void torn_note_event(struct fs *fs, const struct ino *i, int64_t rev);
+/*
+ * An open file ignores attributes that arrive before the content of their revision, because its readers may keep the older content. The
+ * first function saves such an event, after the inode has got it. The second one applies the saved events whose content has arrived.
+ */
+void torn_save_early_event(struct fs *fs, const Mvccpb__Event *e);
+void torn_apply_early_events(struct fs *fs);
 /* Call it before the inode loses its name. */
 void torn_note_removal(const struct fs *fs, struct ino *i);
 /* Returns whether a retired inode has the newest content, but perhaps not the mode and the owner of that content. */

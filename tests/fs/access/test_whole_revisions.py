@@ -319,6 +319,29 @@ def test_an_open_file_is_read_without_the_store_after_a_chmod(store, mount_on, p
                 assert read(mount.at("app/f")) == PUBLIC[0]
 
 
+def test_an_open_file_is_read_without_the_store_after_a_publication_with_a_new_mode(store, mount_on, publish, keys):
+    """The event of the attributes arrives first."""
+    publish(*PUBLIC)
+    with HalfWatch(store.leader().client_port) as proxy:
+        mount = mount_on(None, "allow_other", source=proxy.url)
+        mount.wait_idle()
+        with open(mount.at("app/f"), "rb") as old:
+            proxy.passes = "attributes"
+            publish(*SECRET)
+            wait_until("one event has passed", lambda: proxy.passed_events)
+            mount.pending()  # its response follows the event
+            proxy.passes = None
+            proxy.cut()
+            keys.put(b"other", b"")  # a resumed watch gets no progress notification before the next write
+            mount.wait_idle(ignore=["delayed-invalidations"])
+            proxy.is_refusing = True
+            proxy.cut()
+            wait_until("the mount tries to reconnect", lambda: proxy.refusals)
+            assert read(mount.at("app/f")) == SECRET[0]
+            assert "Permission denied" in run_as_user(mount, "cat app/f")
+            assert old.read() == PUBLIC[0]
+
+
 @pytest.mark.parametrize("follows_other_chmod", [False, True])
 def test_a_local_chmod_leaves_the_cache_consistent(mount, publish, there, follows_other_chmod):
     publish(*PUBLIC)
