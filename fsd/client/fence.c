@@ -298,6 +298,8 @@ bool fence_is_granted_after(const struct op *op, int64_t rev)
     TAILQ_FOREACH (f, &op->fs->fences->list, link) {
         if (f->granted_rev <= rev || !applies(f, op->fence_epoch))
             continue;
+        if (op->req && !op_pid(op))
+            return true;
         own = fence_of_op(op);
         if (own && (own == f || is_under(op->fs, own->process, f)))
             return true;

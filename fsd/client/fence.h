@@ -66,7 +66,7 @@ void fence_release_handle(struct fs *fs, const struct fh *fh);
 const struct fence *fence_of_op(const struct op *op);
 /* Returns the process that took the op's lock, or 0. Handles record it, because it may exit before they are closed. */
 int32_t fence_holder(const struct op *op);
-/* Returns whether the op's caller holds a lock that was granted after this revision. */
+/* Returns whether the op's caller holds a lock that was granted after this revision. One without a process ID may hold any lock. */
 bool fence_is_granted_after(const struct op *op, int64_t rev);
 /* Returns a file with uncommitted writes under this fence, or NULL. */
 struct file *fence_find_unwritten(struct fs *fs, const struct fence *f);

@@ -11,10 +11,12 @@ import kv
 import pytest
 from access.half_watch import HalfWatch
 from conftest import WAIT_SECONDS, Keys, read, wait_until
+from tree.containers import in_container
 
 UNKNOWN, UNAVAILABLE = 2, 14  # gRPC codes
 LONG = 100_000  # bytes; a listing brings only the size of such a file
 
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 each_lock = pytest.mark.parametrize("lock", [fcntl.flock, fcntl.lockf], ids=["flock", "fcntl"])
 
 
@@ -162,9 +164,13 @@ def test_a_file_that_was_removed_unnoticed_can_be_locked(proxy, mount, keys, loc
 
 
 @pytest.fixture
-def keeping(alone, proxy, keys, mount_on, tmp_path):
+def keeping(request, alone, proxy, keys, mount_on, tmp_path):
     keys.put(b"lock", b"")
     made = mount_on(alone, f"keep={tmp_path}/kept", source=proxy.url)
+    if getattr(request, "param", None) == "container":
+        made.stop()
+        made.program = in_container(made.program, tmp_path)
+        made.start()
     made.wait_idle()
     return made
 
@@ -193,6 +199,7 @@ def outdated_offline_cache(proxy, mount, keys):
 
 
 @each_lock
+@pytest.mark.parametrize("keeping", ["host", pytest.param("container", marks=needs_root)], indirect=True)
 def test_a_holder_reads_no_offline_cache_from_before_its_lock(proxy, keeping, keys, lock):
     """Its write after the outage would undo the last holder's update."""
     with open(keeping.at("lock"), "r+b") as file, concurrent.futures.ThreadPoolExecutor(1) as pool:
