@@ -306,11 +306,18 @@ void offline_tree_drop_tombstone(struct offline_tree *t, struct slice key)
     drop(t, k);
 }
 
-int64_t offline_tree_mod_rev(const struct offline_tree *t, struct slice key)
+const Mvccpb__KeyValue *offline_tree_find(const struct offline_tree *t, struct slice key)
 {
     const struct offline_key *k = find(t, key);
 
-    return k && !k->is_deleted ? k->kv.mod_revision : 0;
+    return k && !k->is_deleted ? &k->kv : NULL;
+}
+
+int64_t offline_tree_mod_rev(const struct offline_tree *t, struct slice key)
+{
+    const Mvccpb__KeyValue *kv = offline_tree_find(t, key);
+
+    return kv ? kv->mod_revision : 0;
 }
 
 const Mvccpb__KeyValue *offline_tree_newest(const struct offline_tree *t)

@@ -59,6 +59,8 @@ void offline_tree_drop_unwatched(struct offline_tree *t, const struct directory_
 /* Drop all tombstones, or that of one key. Call them only when no older change can arrive any more. */
 void offline_tree_drop_tombstones(struct offline_tree *t);
 void offline_tree_drop_tombstone(struct offline_tree *t, struct slice key);
+/* Returns a key, or NULL if it is absent. */
+const Mvccpb__KeyValue *offline_tree_find(const struct offline_tree *t, struct slice key);
 /* Returns the mod revision of a key; 0 if it is absent. */
 int64_t offline_tree_mod_rev(const struct offline_tree *t, struct slice key);
 /* Returns whether a key with this prefix has a mod revision of at least rev. */
