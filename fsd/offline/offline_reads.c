@@ -3,6 +3,7 @@
 
 #include "common/cleanup.h"
 #include "common/planted.h"
+#include "fsd/cache/attr_state.h"
 #include "fsd/cache/torn.h"
 #include "fsd/client/process.h"
 #include "fsd/client/watch.h"
@@ -10,6 +11,8 @@
 #include "fsd/offline/offline_tree.h"
 #include "fsd/offline/shown_names.h"
 #include "proto/attributes.h"
+
+#define REQUESTED_MODES_MAX 32u /* directories above a file; etcd allows a transaction 128 operations */
 
 /* ---- what the mount shows ---- */
 
@@ -54,13 +57,24 @@ static bool has_lost_attributes(const struct fs *fs, const struct ino *i)
     return t && !i->attributes.rev && i->attributes_rev > t->whole_rev && find_attributes_rev(t, ino_key(i));
 }
 
+static void note_directory(struct fs *fs, const struct ino *dir)
+{
+    struct shown_names *names = offline_cache_names(fs, dir->attributes_rev);
+    const struct attributes defaults = {0};
+
+    if (names && fs->options.kernel_checks && dir->linked)
+        shown_names_note_attributes(names, ino_key(dir), attr_belong(dir) ? &dir->attributes : &defaults, dir->attributes_rev);
+}
+
 void offline_reads_note_inode(struct fs *fs, const struct ino *i)
 {
     int64_t rev = i->attributes.rev > i->mod_rev ? i->attributes.rev : i->mod_rev;
 
-    if (!fs->keep || i->kind != INO_FILE || !shows_current_tree(i->view))
+    if (!fs->keep || !shows_current_tree(i->view))
         return;
-    if (i->linked && i->mod_rev)
+    if (i->kind == INO_DIR)
+        note_directory(fs, i);
+    else if (i->linked && i->mod_rev)
         offline_reads_note_file(fs, ino_key(i), has_lost_attributes(fs, i) && i->attributes_rev > rev ? i->attributes_rev : rev);
 }
 
@@ -198,6 +212,52 @@ int64_t offline_reads_served_rev(const struct op *op, const struct offline_tree 
     bool names_revision = i && (i->view == VIEW_REVISIONS || i->view->rev);
 
     return names_revision && t->rev > t->whole_rev ? t->rev : op->listing.page_rev;
+}
+
+/* ---- the modes of directories ---- */
+
+void offline_reads_request_modes(struct op *op, struct slice key)
+{
+    struct slice root = buf_slice(&op->fs->root);
+    CLEANUP(buf_fini) struct buf name = {0};
+    unsigned count = 0;
+
+    if (!op->fs->keep || !op->fs->options.kernel_checks)
+        return;
+    do {
+        key = ns_parent(key, root);
+        attributes_key(true, key, &name);
+        if (buf_len(&name))
+            txn_range(&op->request, TXN_THEN, &(struct range_args){.key = buf_slice(&name)});
+    } while (key.len > root.len && ++count < REQUESTED_MODES_MAX);
+}
+
+bool offline_reads_is_ahead(const struct fs *fs, const struct ino *file)
+{
+    const struct offline_tree *t = offline_cache_tree(fs);
+
+    return t && (file->mod_rev > t->whole_rev || file->attributes.rev > t->whole_rev);
+}
+
+bool offline_reads_find_new_modes(struct fs *fs, struct slice prefix, struct stat *ret_cached, struct stat *ret_new)
+{
+    const struct attributes *shown = shown_names_find_attributes(offline_cache_names(fs, INT64_MAX), prefix);
+    const struct ino *any_dir = ino_by_id(&fs->table, INO_ROOT);
+    const struct offline_tree *t = offline_cache_tree(fs);
+    CLEANUP(buf_fini) struct buf key = {0};
+    const Mvccpb__KeyValue *marker;
+    struct attributes cached;
+
+    if (!shown)
+        return false;
+    attributes_key(true, prefix, &key);
+    attributes_read(&cached, offline_tree_find(t, buf_slice(&key)), 0, &fs->arena);
+    if (cached.rev >= shown->rev && shown->rev)
+        return false;
+    marker = offline_tree_find(t, prefix);
+    attr_fill_owner(fs, any_dir, marker ? attributes_of_key(&cached, marker) : NULL, ret_cached);
+    attr_fill_owner(fs, any_dir, shown, ret_new);
+    return true;
 }
 
 /* ---- listings ---- */

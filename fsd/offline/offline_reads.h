@@ -39,4 +39,11 @@ bool offline_reads_reject_page(const struct op *op);
 /* Returns the revision that op's request may name, and that the cache's response gets; 0: that of the tree. */
 int64_t offline_reads_served_rev(const struct op *op, const struct offline_tree *t);
 
+/* Adds ranges to op's write of this file, from which the mount learns the modes of the directories above it (offline_writes.h). */
+void offline_reads_request_modes(struct op *op, struct slice key);
+/* Returns whether the file's content or attributes are newer than the cache's revision. Only then may the next function be called. */
+bool offline_reads_is_ahead(const struct fs *fs, const struct ino *file);
+/* Returns whether the mount knows newer attributes of a directory than the cache has, and sets the mode, owner and group of both. */
+bool offline_reads_find_new_modes(struct fs *fs, struct slice prefix, struct stat *ret_cached, struct stat *ret_new);
+
 #endif

@@ -67,6 +67,24 @@ static void note_step(struct shown_names *names, const Etcdserverpb__RequestOp *
     }
 }
 
+/* kv: what the step has found, or NULL. */
+static void note_read_modes(struct shown_names *names, const Etcdserverpb__RequestOp *op, const Mvccpb__KeyValue *kv, int64_t rev)
+{
+    const Etcdserverpb__RangeRequest *range = op->request_range;
+    CLEANUP(buf_fini) struct buf owner = {0};
+    struct arena arena;
+    struct attributes a;
+
+    if (op->request_case != ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE || range->keys_only)
+        return;
+    if (!attributes_owner_key(slice_of(range->key.data, range->key.len), &owner) || !slice_ends_with_slash(buf_slice(&owner)))
+        return;
+    arena_init(&arena);
+    attributes_read(&a, kv, 0, &arena);
+    shown_names_note_attributes(names, buf_slice(&owner), &a, rev);
+    arena_fini(&arena);
+}
+
 /* An exchange of directories on etcd reads no key back, but the attributes that it writes name the create revision of their file. */
 static void correct_owner(struct offline_tree *t, const Etcdserverpb__RequestOp *op, int64_t rev)
 {
@@ -101,8 +119,10 @@ void offline_writes_take(struct offline_tree *t, struct shown_names *names, cons
 
     if (!r || !done || !done->succeeded || !done->header)
         return;
-    for (size_t n = 0; n < r->n_success; n++)
+    for (size_t n = 0; n < r->n_success; n++) {
         note_step(names, r->success[n], done->header->revision);
+        note_read_modes(names, r->success[n], txn_kv(done, n), done->header->revision);
+    }
     if (!t || lacks_compared_attributes(t, r) || lacks_found_content(t, done))
         return;
     offline_tree_apply_txn(t, watched, r, done->header->revision);

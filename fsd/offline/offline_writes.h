@@ -7,8 +7,8 @@
 #include "fsd/offline/shown_names.h"
 
 /*
- * Records the names that a transaction has written, and applies it to the tree, which may be NULL. It is left to the watch if the tree
- * would combine it with an outdated mode or outdated content.
+ * Records the names that a transaction has written and the attributes of directories that it has read, and applies it to the tree, which
+ * may be NULL. It is left to the watch if the tree would combine it with an outdated mode or outdated content.
  */
 void offline_writes_take(struct offline_tree *t, struct shown_names *names, const struct directory_ranges *watched, struct slice request,
                          struct slice response);

@@ -19,7 +19,8 @@ struct shown_name {
 struct shown_dir {
     UT_hash_handle hh;
     struct shown_name *names;
-    int64_t listed_rev;
+    int64_t listed_rev, attributes_rev;
+    struct attributes attributes; /* at attributes_rev, without their message */
     struct buf listed; /* the children at listed_rev: 4 bytes of length, component, ... Only an outage moves them into `names`. */
     uint8_t prefix[];
 };
@@ -195,6 +196,26 @@ void shown_names_visit(struct shown_names *t, struct slice prefix, void (*visit_
     }
 }
 
+/* ---- attributes of directories ---- */
+
+void shown_names_note_attributes(struct shown_names *t, struct slice prefix, const struct attributes *a, int64_t rev)
+{
+    struct shown_dir *d = is_full(t) ? find_dir(t, prefix) : get_dir(t, prefix);
+
+    if (!d || rev < d->attributes_rev)
+        return;
+    d->attributes_rev = rev;
+    d->attributes = *a;
+    d->attributes.bytes = NULL;
+}
+
+const struct attributes *shown_names_find_attributes(const struct shown_names *t, struct slice prefix)
+{
+    const struct shown_dir *d = find_dir(t, prefix);
+
+    return d && d->attributes_rev ? &d->attributes : NULL;
+}
+
 /* ---- claims ---- */
 
 static int64_t *unnamed_claim_rev(struct shown_names *t, int32_t group)
@@ -271,10 +292,12 @@ void shown_names_drop(struct shown_names *t, int64_t rev)
         drop_claims(t, rev);
     HASH_ITER (hh, t->dirs, d, next) {
         drop_names(t, d, rev);
+        if (d->attributes_rev <= rev)
+            d->attributes_rev = 0;
         if (d->listed_rev > rev)
             continue;
         drop_listed(t, d);
-        if (d->names)
+        if (d->names || d->attributes_rev)
             continue;
         t->bytes -= sizeof *d + d->hh.keylen;
         HASH_DELETE(hh, t->dirs, d);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What the mount has shown or written of each name after the offline cache's revision, and which names programs have won (won_name.h).
- * The table has revisions, but no content: it only tells which of the cache's responses would go back. Pure.
+ * The table has revisions and the modes of directories, but no content: it tells which of the cache's responses would go back. Pure.
  *
  * A name is given by its key: that of a file, or the prefix of a directory. Revisions up to that of the cache mean nothing, and are dropped.
  */
@@ -9,6 +9,7 @@
 #define FSD_OFFLINE_SHOWN_NAMES_H
 
 #include "fsd/inode/listing.h"
+#include "fskeys/attributes.h"
 
 /* About 400,000 names. Beyond it, new ones are not recorded until the cache has caught up, and an outage can take those back. */
 #define SHOWN_NAMES_BYTES_MAX (64u << 20)
@@ -43,6 +44,11 @@ void shown_names_note_listing(struct shown_names *t, struct slice prefix, const 
 struct shown shown_names_find(struct shown_names *t, struct slice key);
 /* Calls visit_fn for each recorded child of the directory. It must not add to the table. */
 void shown_names_visit(struct shown_names *t, struct slice prefix, void (*visit_fn)(void *arg, struct slice key), void *arg);
+
+/* Records that the directory had these attributes at revision rev. The table keeps no message. */
+void shown_names_note_attributes(struct shown_names *t, struct slice prefix, const struct attributes *a, int64_t rev);
+/* Returns the directory's newest recorded attributes, or NULL. */
+const struct attributes *shown_names_find_attributes(const struct shown_names *t, struct slice prefix);
 
 /* Records that a process of this group has won the name at revision rev. */
 void shown_names_note_claim(struct shown_names *t, struct slice key, int32_t group, int64_t rev);

@@ -110,6 +110,23 @@ static void only_what_the_cache_has_reached_is_dropped(void **state)
     assert_int_equal(t.bytes, 0);
 }
 
+static void a_directory_has_its_newest_attributes_until_the_cache_has_them(void **state)
+{
+    CLEANUP(table_fini) struct shown_names t = {0};
+    struct slice prefix = slice_of_text("/d/");
+
+    (void)state;
+    note(&t, "/d/f", (struct shown){.existed_rev = 3});
+    assert_null(shown_names_find_attributes(&t, prefix));
+    shown_names_note_attributes(&t, prefix, &(struct attributes){.mode = 0700}, 6);
+    shown_names_note_attributes(&t, prefix, &(struct attributes){.mode = 0755}, 5);
+    shown_names_drop(&t, 5);
+    assert_int_equal(shown_names_find_attributes(&t, prefix)->mode, 0700);
+    note(&t, "/d/f", (struct shown){.existed_rev = 7});
+    shown_names_drop(&t, 6);
+    assert_null(shown_names_find_attributes(&t, prefix));
+}
+
 static void a_claim_ends_with_its_name_or_when_the_cache_has_reached_it(void **state)
 {
     CLEANUP(table_fini) struct shown_names t = {0};
@@ -160,6 +177,7 @@ int main(void)
         cmocka_unit_test(a_name_is_absent_with_a_directory_above_it),
         cmocka_unit_test(a_listing_shows_its_names_and_no_others),
         cmocka_unit_test(only_what_the_cache_has_reached_is_dropped),
+        cmocka_unit_test(a_directory_has_its_newest_attributes_until_the_cache_has_them),
         cmocka_unit_test(a_claim_ends_with_its_name_or_when_the_cache_has_reached_it),
         cmocka_unit_test(a_full_table_stops_growing_and_still_knows_every_winner),
     };
