@@ -14,6 +14,7 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/process.h"
+#include "fsd/offline/offline_reads.h"
 
 #define GROUPS_USUAL 32
 #define POLL_NS (20 * NS_PER_MS)
@@ -145,9 +146,46 @@ static bool has_lost_access(struct op *op, int flags)
     return attr_has_later_modes(i) && denies_reading(op, i->heir) && !may_read_as_member(op, i->heir);
 }
 
+static bool may_search(const struct op *op, const struct stat *dir)
+{
+    CLEANUP(local_user_fini) struct local_user user = {0};
+
+    caller_read_user(op->req, &user);
+    if (modes_allow(&(struct modes){.bits = dir->st_mode, .uid = dir->st_uid, .gid = dir->st_gid}, &user, X_OK))
+        return true;
+    return process_has_capability(op_pid(op), CAP_DAC_READ_SEARCH, dir->st_uid) ||
+           process_has_capability(op_pid(op), CAP_DAC_OVERRIDE, dir->st_uid);
+}
+
+static bool takes_access(const struct op *op, const struct stat *before, const struct stat *after)
+{
+    if (before->st_mode == after->st_mode && before->st_uid == after->st_uid && before->st_gid == after->st_gid)
+        return false;
+    return !may_search(op, after) && may_search(op, before);
+}
+
+/*
+ * The kernel may have checked the path of a new file against the offline cache's older modes. A caller whom those refuse too has come
+ * another way, such as through a bind mount.
+ */
+static bool has_lost_directory(const struct op *op)
+{
+    struct slice root = buf_slice(&op->fs->root), prefix = ino_key(op->ino);
+    struct stat cached, newer;
+
+    if (!caller_needs_checks(op->req) || !op->ino->view->shows_tree || !offline_reads_is_ahead(op->fs, op->ino))
+        return false;
+    do {
+        prefix = ns_parent(prefix, root);
+        if (offline_reads_find_new_modes(op->fs, prefix, &cached, &newer) && takes_access(op, &cached, &newer))
+            return true;
+    } while (prefix.len > root.len);
+    return false;
+}
+
 bool caller_confirm_open(struct op *op, int flags)
 {
-    if (has_lost_access(op, flags)) {
+    if (has_lost_access(op, flags) || has_lost_directory(op)) {
         op_fail(op, EACCES);
         return false;
     }

@@ -10,7 +10,7 @@ import programs
 import pytest
 import servers
 from access.half_watch import EVENTS, HalfWatch
-from access.local_users import run_as_user
+from access.local_users import USER, run_as_user
 from conftest import ETCD, read, refusal, sh, wait_until, write
 from file_calls import exchange
 from gateway import Gateway
@@ -95,6 +95,49 @@ def test_a_local_write_gets_no_earlier_mode(link, lagging, there, clock):
     os.chmod(there.at("public"), 0o600)
     write(lagging.linearizable("public"), b"secret")
     assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat public"))
+
+
+@pytest.mark.parametrize(
+    ("theirs", "ours"),
+    [
+        ("chmod 700 d", "echo secret >.linearizable/d/e/f"),
+        ("rmdir d/e; mkdir -m 700 d/e", "echo secret >.linearizable/d/e/f"),
+        ("chmod 700 d; echo secret >d/e/f", "cat .linearizable/d/e/f d/e/f"),
+    ],
+    ids=["linearizable", "new directory", "read"],
+)
+def test_a_new_file_gets_no_earlier_mode_of_its_directory(link, there, mount_on, tmp_path, clock, theirs, ours):
+    sh("mkdir -p d/e; mkdir -m 700 vault; echo secret >vault/f", cwd=there.path)
+    mount = mount_on(None, "allow_other", f"keep={tmp_path}", source=link.url, clock=clock)
+    mount.wait_idle()
+    sh("ls -l d", cwd=mount.path)
+    link.passes = "nothing"
+    sh(theirs, cwd=there.path)
+    with clock.slowed(SLOWDOWN):
+        sh(ours, cwd=mount.path)
+    command = "cat d/e/f .revisions/current/d/e/f"
+    assert "secret" not in during_outage(link, mount, clock, lambda: run_as_user(mount, command), heals=False)
+    assert read(mount.at("d/e/f")) == b"secret\n"
+
+
+@pytest.mark.parametrize("change", ["chmod 711 d", "touch -d 2001-01-01 d"])
+def test_a_new_file_stays_readable_if_its_directory_still_admits_the_user(link, lagging, there, clock, change):
+    sh(change, cwd=there.path)
+    with clock.slowed(SLOWDOWN):
+        write(lagging.linearizable("d/f"), b"hello")
+    assert during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat d/f")) == "hello"
+
+
+def test_a_new_file_stays_readable_for_a_process_inside_a_private_directory(link, there, mount_on, tmp_path, clock):
+    sh("mkdir -p d/e; chmod 750 d", cwd=there.path)
+    mount = mount_on(None, "allow_other", f"keep={tmp_path}", source=link.url, clock=clock)
+    mount.wait_idle()
+    link.passes = "nothing"
+    sh("chmod 700 d", cwd=there.path)
+    with clock.slowed(SLOWDOWN):
+        write(mount.at("d/e/f"), b"hello")
+    command = f"cd d/e; setpriv --reuid {USER} --regid {USER} --clear-groups cat f"
+    assert during_outage(link, mount, clock, lambda: sh(command, cwd=mount.path).stdout) == "hello"
 
 
 @pytest.mark.parametrize("name", ["new", "public"])
