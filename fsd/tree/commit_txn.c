@@ -364,6 +364,7 @@ static void send_transaction(struct op *op)
         stamp_directory(op);
     p->spares_value = op->call.uses_extension && !p->lacked_rev && watch_keeps_value(op);
     other.keys_only = (p->change.replace && !is_marker(op->file)) || p->spares_value; /* etcd reports no size without the value */
+    offline_reads_request_modes(op, key);
     if (keeps_value(p))
         attr_request(&op->request, INO_FILE, key, 0, false);
     else

@@ -14,6 +14,7 @@
 #include "fsd/cache/state.h"
 #include "fsd/client/conflict.h"
 #include "fsd/client/watch.h"
+#include "fsd/offline/offline_reads.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/rename.h"
 #include "fsd/tree/resolve.h"
@@ -294,6 +295,7 @@ static void move_file_key(struct op *op, const struct names_read *n)
     if (rename_leaves(op) && !op_is_marker(op))
         parent_marker_add_write(op);
     rename_add_parents(op);
+    offline_reads_request_modes(op, target);
     rename_send(op, PATH_TXN, on_moved);
 }
 

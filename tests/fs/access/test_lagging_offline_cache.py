@@ -101,10 +101,13 @@ def test_a_local_write_gets_no_earlier_mode(link, lagging, there, clock):
     ("theirs", "ours"),
     [
         ("chmod 700 d", "echo secret >.linearizable/d/e/f"),
+        ("chmod 700 d", "echo secret >d/e/f"),
+        ("chmod 700 d/e; touch d/e/f", "mv vault/f d/e"),
+        ("chmod 700 .", "echo secret >d/e/f"),
         ("rmdir d/e; mkdir -m 700 d/e", "echo secret >.linearizable/d/e/f"),
         ("chmod 700 d; echo secret >d/e/f", "cat .linearizable/d/e/f d/e/f"),
     ],
-    ids=["linearizable", "new directory", "read"],
+    ids=["linearizable", "plain", "renamed", "top", "new directory", "read"],
 )
 def test_a_new_file_gets_no_earlier_mode_of_its_directory(link, there, mount_on, tmp_path, clock, theirs, ours):
     sh("mkdir -p d/e; mkdir -m 700 vault; echo secret >vault/f", cwd=there.path)
