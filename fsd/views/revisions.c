@@ -17,6 +17,8 @@
 #include <sys/stat.h>
 
 #include "fsd/client/permitted.h"
+#include "fsd/client/watch.h"
+#include "fsd/offline/offline_cache.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/views/watch_path.h"
 
@@ -39,6 +41,15 @@ static struct probe *probe_of(const struct op *op)
 
 static void send_probe(struct op *op);
 
+/* An outage shows only the offline cache's own revision, and no event raises that after a write outside the mount. */
+static void advance_offline_cache(const struct op *op)
+{
+    bool is_newest = !probe_of(op)->rev || probe_of(op)->rev == op->rev;
+
+    if (is_newest && offline_cache_awaits(op->fs, op->rev))
+        watch_ask_progress(op->fs);
+}
+
 static void on_response(struct op *op, enum status st, struct slice response)
 {
     const Etcdserverpb__RangeResponse *r;
@@ -48,10 +59,13 @@ static void on_response(struct op *op, enum status st, struct slice response)
         return;
     }
     r = op_range_response(op, &st, response);
-    if (r && op_is_behind(op, VIEW_PLAIN, r->header)) /* the newest revision must include this mount's own writes */
+    if (r && op_is_behind(op, VIEW_PLAIN, r->header)) { /* the newest revision must include this mount's own writes */
         send_probe(op);
-    else
-        probe_of(op)->then(op, st);
+        return;
+    }
+    if (r)
+        advance_offline_cache(op);
+    probe_of(op)->then(op, st);
 }
 
 /* Reads any key at the revision, to learn whether the store has that revision. */

@@ -6,6 +6,7 @@ import errno
 import os
 
 import h2c
+import kv
 import programs
 import pytest
 import servers
@@ -380,6 +381,19 @@ def test_an_outage_lists_no_directory_that_an_exchange_has_moved_away(link, ther
         wait_until("the rename stops waiting for its events", lambda: moving.done() or clock.advance(0.1))
         moving.result()
         assert during_outage(link, mount, clock, lambda: os.listdir(mount.at("app")), heals=False) == ["g"]
+
+
+def test_an_outage_shows_the_revision_that_was_current_after_a_write_outside_the_mount(link, store, keys, mount_on, tmp_path, clock):
+    """No event brings the offline cache to that revision."""
+    keys.put(b"f", b"hello")
+    mount = mount_on(None, f"keep={tmp_path}", source=link.url, clock=clock)
+    mount.wait_idle()
+    with clock.slowed(SLOWDOWN):
+        kv.put(store.leader(), b"/outside", b"")
+        saved_bytes = os.path.getsize(tmp_path / "tree")
+        revision = os.readlink(mount.at(".revisions/current"))
+        wait_until("the cache has saved its new revision", lambda: os.path.getsize(tmp_path / "tree") > saved_bytes)
+    assert during_outage(link, mount, clock, lambda: read(mount.at(".revisions", revision, "f"))) == b"hello"
 
 
 def test_an_outage_shows_no_later_write_in_an_earlier_revision(link, lagging, clock):
