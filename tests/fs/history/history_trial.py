@@ -36,6 +36,7 @@ STEPS = 60  # of a round
 HOT_FILES = 3  # get half of a round's changes and calls
 BURST_STEPS = 60  # of the last round, which changes and reads one file
 WRITERS_STEPS = tiers.size(8, 25)
+DENSE_STEPS = tiers.size(60, 400)  # of the trial of writers alone
 OUTAGES = tiers.size(3, 10)  # at the end of every other seed
 BUSY_NAMES = 16
 FAULT_CHANCE = 0.12  # of each step
@@ -99,6 +100,12 @@ class Trial(contextlib.ExitStack):
         if self._has_outages or tiers.TIER != tiers.QUICK:
             self._end([self._judge_writers] + [self._read_during_outage] * OUTAGES * self._has_outages)
 
+    def run_writers(self):
+        """Every observer has an offline cache, and writes while its link keeps breaking."""
+        self._has_faults = True
+        self._start(all_keep=True)
+        self._end([self._judge_writers_under_dense_cuts])
+
     def _end(self, endings):
         for ending in endings:
             print(ending.__name__[1:].replace("_", " "))
@@ -109,7 +116,7 @@ class Trial(contextlib.ExitStack):
 
     # ---- the site ----
 
-    def _start(self):
+    def _start(self, all_keep=False):
         self._cluster = self.enter_context(servers.Cluster(self._server, self._random.choice([1, 3]), self._scratch))
         if not self._is_etcd and len(self._cluster.nodes) > 1:
             servers.wait_version_raised(self._cluster)
@@ -121,7 +128,7 @@ class Trial(contextlib.ExitStack):
             self._change(self._random.choice([self._changes.overwrite, self._changes.put]), self._writer, path)
         self._record_history()
         keeps = self._random.sample([True, False, self._random.random() < 0.3], 3)
-        self._observers = [self._start_observer(number, keep) for number, keep in enumerate(keeps)]
+        self._observers = [self._start_observer(number, keep or all_keep) for number, keep in enumerate(keeps)]
         self._wait_idle()
 
     def _mount(self, source, options=(), program=None, clock=None):
@@ -314,18 +321,37 @@ class Trial(contextlib.ExitStack):
             self._change(self._changes.draw(), mount, self._random.choice(files))
         self._heal()
 
-    def _judge_writers(self):
+    def _inject_faults(self):
+        for _ in range(WRITERS_STEPS):
+            self._inject_fault(chance=0.5, misses_writes=True)
+            time.sleep(0.04)
+
+    def _cut_densely(self):
+        """Each connection breaks after a few responses. No member restarts: a write could then outlast the mkdir lock, which fences nothing."""
+        for observer in self._observers:
+            observer.link.heal(frames_left=self._random.randrange(100))
+        for _ in range(DENSE_STEPS):
+            observer = self._random.choice(self._observers)
+            if observer.link.is_refusing:
+                observer.link.heal(frames_left=int(2 ** self._random.uniform(3, 8)))
+            if self._random.random() < 0.03:
+                self._compact(observer)
+            time.sleep(0.02)
+
+    def _judge_writers_under_dense_cuts(self):
+        self._judge_writers(writers.apart, self._cut_densely)
+
+    def _judge_writers(self, habits_of=writers.together, disturb=None):
         """All observers count under locks, append and overwrite at once."""
         for path, content in writers.FIRST_CONTENTS.items():
             self._call(kv.put, PREFIX + path, content)
         self._wait_idle(SOON)
         with contextlib.ExitStack() as stack:
-            started = [writers.Writers(observer.mount.path, str(n), self._random.random()) for n, observer in enumerate(self._observers)]
+            processes = [(observer.mount.path, habits) for n, observer in enumerate(self._observers) for habits in habits_of(n)]
+            started = (writers.Writers(root, str(n), self._random.random(), habits) for n, (root, habits) in enumerate(processes))
             running = [stack.enter_context(contextlib.closing(one)) for one in started]
             stack.callback(self._heal)
-            for _ in range(WRITERS_STEPS):
-                self._inject_fault(chance=0.5, misses_writes=True)
-                time.sleep(0.04)
+            (disturb or self._inject_faults)()
             self._heal()
             for one in running:
                 one.stop()
@@ -333,7 +359,7 @@ class Trial(contextlib.ExitStack):
         self._wait_idle(SOON)
         self.judged += len(writes)
         failures = collections.Counter(write.error for write in writes if write.error)
-        print(f"  {len(writes)} writes, with the errors {dict(failures)}")
+        print(f"  writes: {dict(collections.Counter(write.path for write in writes))}, with the errors {dict(failures)}")
         (log,) = self._call(lambda channel: [kv.get(channel, PREFIX + writers.LOG)])
         for objection in writers.objections(self._history, writes, log):
             self._objections["the writers", objection.partition(":")[0]].append(objection)

@@ -21,3 +21,9 @@ def test_a_mount_shows_only_what_was_written(raftd, raftfs, tmp_path, seed):
             trial.run(ROUNDS)
         finally:
             print(f"seed {seed}: {trial.judged} answers judged")
+
+
+@pytest.mark.parametrize("seed", seeds(tiers.size(1, 4)))
+def test_writers_with_offline_caches_lose_nothing_under_dense_cuts(program, raftfs, tmp_path, seed):
+    with Trial(seed, program, raftfs, tmp_path) as trial:
+        trial.run_writers()
