@@ -4,6 +4,7 @@
 import concurrent.futures
 import errno
 import os
+import sys
 
 import h2c
 import kv
@@ -23,6 +24,7 @@ SLOWDOWN = 30
 UNAVAILABLE = 14  # a gRPC code
 CREATED = 3  # a field of WatchResponse
 CONTENT = b"content " * 10
+RENAME = f"{sys.executable} -c 'import os, sys; os.rename(*sys.argv[1:])'"  # mv wins a free name, and then waits for the watch
 
 
 @pytest.fixture
@@ -344,7 +346,7 @@ def test_an_outage_takes_back_no_name_that_was_shown(link, lagging, there, clock
     assert "new: No such file" not in found.stderr
 
 
-@pytest.mark.parametrize("command", ["echo secret >public", "echo secret >tmp; mv tmp public"], ids=["created", "renamed"])
+@pytest.mark.parametrize("command", ["echo secret >public", f"echo secret >tmp; {RENAME} tmp public"], ids=["created", "renamed"])
 def test_a_private_file_stays_private_if_the_cache_has_an_earlier_one_of_its_name(link, lagging, there, clock, command):
     os.unlink(there.at("public"))
     with clock.slowed(SLOWDOWN):
