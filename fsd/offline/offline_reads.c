@@ -66,16 +66,22 @@ static void note_directory(struct fs *fs, const struct ino *dir)
         shown_names_note_attributes(names, ino_key(dir), attr_belong(dir) ? &dir->attributes : &defaults, dir->attributes_rev);
 }
 
-void offline_reads_note_inode(struct fs *fs, const struct ino *i)
+/* Returns the revision of the newest change that a file's inode has. */
+static int64_t find_inode_rev(const struct fs *fs, const struct ino *i)
 {
     int64_t rev = i->attributes.rev > i->mod_rev ? i->attributes.rev : i->mod_rev;
 
+    return has_lost_attributes(fs, i) && i->attributes_rev > rev ? i->attributes_rev : rev;
+}
+
+void offline_reads_note_inode(struct fs *fs, const struct ino *i)
+{
     if (!fs->keep || !shows_current_tree(i->view))
         return;
     if (i->kind == INO_DIR)
         note_directory(fs, i);
     else if (i->linked && i->mod_rev)
-        offline_reads_note_file(fs, ino_key(i), has_lost_attributes(fs, i) && i->attributes_rev > rev ? i->attributes_rev : rev);
+        offline_reads_note_file(fs, ino_key(i), find_inode_rev(fs, i));
 }
 
 void offline_reads_note_name(const struct op *op, const struct view *view, struct slice key, bool exists)
@@ -84,20 +90,11 @@ void offline_reads_note_name(const struct op *op, const struct view *view, struc
         note(op->fs, key, exists ? (struct shown){.existed_rev = op->rev} : (struct shown){.absent_rev = op->rev});
 }
 
-/* A local rename can give the inode another key while the request is on its way. */
-static bool has_requested_inode(struct op *op)
-{
-    const Etcdserverpb__TxnRequest *r = op_decode(op, ST_OK, buf_slice(&op->request), &etcdserverpb__txn_request__descriptor);
-    const Etcdserverpb__RangeRequest *first = r->success[0]->request_range;
-
-    return slice_equal(slice_of(first->key.data, first->key.len), ino_key(op->ino));
-}
-
 void offline_reads_note_absent(struct op *op)
 {
     bool has_name = op->ino->kind == INO_DIR ? !fs_is_top(op->fs, op->ino) : is_named_file(op->ino);
 
-    if (op->fs->keep && has_name && has_requested_inode(op))
+    if (op->fs->keep && has_name)
         offline_reads_note_name(op, op->ino->view, ino_key(op->ino), false);
 }
 
@@ -176,7 +173,7 @@ static bool is_file_too_old(struct fs *fs, struct slice key, int64_t claim_rev)
 {
     const struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key);
     struct shown s = shown_names_find(offline_cache_names(fs, INT64_MAX), key);
-    bool has_shown = i && i->mod_rev && !torn_is(fs, i) && i->attributes_rev >= s.changed_rev && i->mod_rev > s.absent_rev;
+    bool has_shown = i && i->mod_rev && !torn_is(fs, i) && find_inode_rev(fs, i) >= s.changed_rev && i->mod_rev > s.absent_rev;
 
     if (has_shown && i->attributes_rev > offline_cache_tree(fs)->whole_rev && shown_exists(s))
         return claim_rev && may_predate_claim(fs, key, claim_rev);
@@ -222,7 +219,8 @@ void offline_reads_request_modes(struct op *op, struct slice key)
     CLEANUP(buf_fini) struct buf name = {0};
     unsigned count = 0;
 
-    if (!op->fs->keep || !op->fs->options.kernel_checks)
+    /* A user whose permissions were narrowed has no cache, and may not read these keys. */
+    if (!offline_cache_names(op->fs, INT64_MAX) || !op->fs->options.kernel_checks)
         return;
     do {
         key = ns_parent(key, root);

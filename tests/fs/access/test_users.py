@@ -147,6 +147,21 @@ def test_a_user_works_in_the_permitted_prefix(users, mount_as):
     sh("rm -r d lock", cwd=m.path)
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_a_write_reads_no_forbidden_directory_for_the_offline_cache(users, mount_as, tmp_path):
+    m = mount_as("alice", PASSWORD, "prefix=/app/", "allow_other", f"keep={tmp_path}/kept")
+    sh("mkdir -p db/own; echo 1 >db/own/f", cwd=m.path)
+    users.ctl("role", "grant-permission", "app", "readwrite", "--prefix", "/app/db/own/")
+    users.ctl("role", "revoke-permission", "app", "--prefix", "/app/")
+    try:
+        m.clock.sleep(1)
+        wait_until("a write succeeds", lambda: sh("echo 2 >db/own/f", cwd=m.path, check=False).returncode == 0 or m.clock.advance(1))
+    finally:
+        users.ctl("role", "grant-permission", "app", "readwrite", "--prefix", "/app/")
+        users.ctl("role", "revoke-permission", "app", "--prefix", "/app/db/own/")
+        users.ctl("del", "--prefix", "/app/db/own/")
+
+
 def test_a_prefix_mount_recovers(users, mount_as):
     """After a member restart, and after a permission is revoked and granted again, the mount does not keep showing stale data."""
     m = mount_as("alice", PASSWORD, "prefix=/app/")
