@@ -86,6 +86,20 @@ def test_it_stops_waves_and_changes_no_file(node, publish, start, begin, tmp_pat
     assert "has ended as aborted" in raftctl.refusal(node, "undo", "/app") and limit(node) == "2"
 
 
+def test_its_advice_names_the_published_directory_while_waves_end(node, publish, start, begin, tmp_path):
+    first, _ = (publish({"limit": text, "web/site": "1"}) for text in "12")
+    host = start(node, "a", path="/app/web")
+    wait_until("the host has reported", lambda: "applied" in raftctl.run(node, "rollout", "/app/web"))
+    wait_soaking(publisher := begin("publish", fill(tmp_path / "next", {"limit": "3", "web/site": "3"}), "/app", "--waves=1", "--soak=1d"))
+    publisher.kill()
+    raftctl.run(node, "revert", "--to", first, "/app")
+    said = raftctl.refusal(node, "undo", "/app")
+    assert "/app/web" not in said
+    raftctl.run(node, *re.search("run raftctl (.*) ,", said)[1].split())
+    wait_until("the host returns", lambda: texts(host.dir) == {"site": "1"})
+    assert "is the first version" in raftctl.refusal(node, "undo", "/app")
+
+
 @pytest.mark.parametrize("mode", ["--wait", "--waves=1"])
 def test_it_spares_the_good_publication_after_a_failed_rollout(node, publish, start, tmp_path, mode):
     *_, good = (publish({"limit": text}) for text in "012")

@@ -128,6 +128,24 @@ enum status plan_find_running(struct client *c, struct slice prefix, struct buf 
     return ST_OK;
 }
 
+/* All plans of a rollout have one lease. */
+enum status plan_find_published(struct client *c, struct slice directory, struct buf *out, struct error *ret_error)
+{
+    const Mvccpb__KeyValue *own = NULL;
+    struct slice published = directory, other;
+    CLEANUP(key_set_fini) struct key_set k = {0}, own_keys = {0};
+
+    key_set_init(&k);
+    key_set_init(&own_keys);
+    RETURN_IF_ERROR(read_part(&own_keys, c, directory, PART_PLAN, &own, ret_error));
+    RETURN_IF_ERROR(plan_list_overlapping(&k, c, directory, PART_PLAN, ret_error));
+    for (size_t i = 0; own && i < k.count; i++)
+        if (k.list[i]->lease == own->lease && plan_key_parse(key_of(k.list[i]), PART_PLAN, &other) && other.len < published.len)
+            published = other;
+    buf_append_slice(out, published);
+    return ST_OK;
+}
+
 enum status plan_read_chunks(struct client *c, struct slice prefix, int64_t lease, uint32_t first, uint32_t count, int64_t rev,
                              struct buf *out, struct error *ret_error)
 {

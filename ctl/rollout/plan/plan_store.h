@@ -33,6 +33,8 @@ enum status plan_list_overlapping(struct key_set *k, struct client *c, struct sl
 /* Finds the highest directory at, above or below `prefix` whose waves are running, and describes them. Both buffers must be empty. */
 enum status plan_find_running(struct client *c, struct slice prefix, struct buf *ret_directory, struct buf *ret_text,
                               struct error *ret_error) MUST_CHECK;
+/* Appends the directory that was published in the rollout which has a plan for `directory`: that directory itself, or a parent. */
+enum status plan_find_published(struct client *c, struct slice directory, struct buf *out, struct error *ret_error) MUST_CHECK;
 
 /* Appends the values of up to `count` consecutive staging keys of a lease, at `rev` or, if that is 0, as they are now. */
 enum status plan_read_chunks(struct client *c, struct slice prefix, int64_t lease, uint32_t first, uint32_t count, int64_t rev,
