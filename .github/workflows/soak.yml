@@ -29,3 +29,10 @@ jobs:
       - run: head -c 0 /dev/fuse # without it, the tests of the mount would only be skipped
       # Hosted runners set CI, which makes a peer that cannot be built a failure. This image has no micromamba for those of Kubernetes.
       - run: CI='' ${{ matrix.command }}
+      - if: failure() # an alarm may not repeat
+        run: tar -czf /tmp/alarms.tar.gz --ignore-failed-read build-full/soak /tmp/raftfs.*
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: alarms-${{ strategy.job-index }}
+          path: /tmp/alarms.tar.gz

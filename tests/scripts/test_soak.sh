@@ -18,7 +18,7 @@ mkdir -p scripts tests/fs build/tests/sim
 cp "$src/scripts/soak" scripts
 cp "$src/tests/failed-seeds" tests
 touch tests/fs/test_good.py tests/fs/test_bad.py tests/fs/test_skipped.py
-echo 'all tests/sim/test_sim test_generator test_compact:;@:' >build/Makefile
+echo 'all tests/sim/test_sim test_generator test_compact test_mountsim:;@:' >build/Makefile
 cat >tests/run-pytest <<'END'
 #!/bin/sh
 echo "${RAFTFS_TIER-} ${RAFTFS_SEED-} $*" >>calls
@@ -41,6 +41,7 @@ rm calls
 command=$(sed -n 's/^alarm: //p' out)
 ! env -u SOAK_BUILD sh -c "$command" >out 2>&1 || fail "\"$command\" did not repeat the alarm"
 [ "$(uniq -c calls | awk '{ print $1, $2 }')" = '2 soak' ] || fail "\"$command\" ran another seed"
+[ "$(find build/soak -name '*test_bad*' | wc -l)" = 2 ] || fail "the repetition replaced the log of the alarm"
 scripts/soak 0 tests/fs/test_bad.py >out 2>&1 || true
 [ "$(uniq calls | wc -l)" = 2 ] || fail "the seed is not fresh"
 

@@ -26,6 +26,7 @@ import trial_undo as undo
 from admin import Admin
 from syncing import fill, texts
 from trial_draw import APP
+from trial_evidence import History
 from trial_fleet import PASSWORD, Fleet, Host, has_flaw
 from trial_signer import Signer
 from waiting import PATIENCE_SECONDS
@@ -74,6 +75,7 @@ class Trial:
         self.patience = patience
         self.node, self.home, self.scenario, self.programs = node, home, scenario, programs
         self.fleet = Fleet(node, home, f"/{home.name}")
+        self.history = History(self.fleet.channel, home / "history")
         self.stack = contextlib.ExitStack()
         self.stack.callback(self.fleet.close)
         self.publisher = self.rival = None
@@ -170,7 +172,9 @@ class Trial:
             self.ctl("rollout", self.fleet.key(APP), "--abort")  # fails if the waves have ended
         elif fault == draw.COMPACT:
             with self.fleet.channel() as channel:
-                channel.call(kv.COMPACT, h2c.field(1, kv.put(channel, b"/elsewhere", b"")))
+                revision = kv.put(channel, b"/elsewhere", b"")
+                self.history.save()
+                channel.call(kv.COMPACT, h2c.field(1, revision))
         elif fault == draw.SECOND_PUBLISHER:
             wanted = p.before | {draw.RIVAL: f"{draw.GOOD} rival{self.runs}\n"}
             directory, _, name = draw.RIVAL.rpartition("/")
@@ -395,7 +399,9 @@ class Trial:
             with self.stack:
                 yield self.start_fleet()
         except AssertionError as error:
+            self.history.save()
             error.add_note("\n".join([f"\n{self.scenario}\n", *self.fleet.journal]))
+            error.add_note(f"{self.home} has the store's history, the output of each publisher, and the log of each host")
             raise
         shutil.rmtree(self.home)
 

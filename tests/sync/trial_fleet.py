@@ -41,6 +41,7 @@ from trial_draw import (
     SICK,
     STALL,
 )
+from trial_evidence import Journal
 from waiting import PATIENCE_SECONDS, POLL_SECONDS
 
 HEALTH_INTERVAL = "150ms"
@@ -299,7 +300,7 @@ class Fleet:
         self.culprit = None  # the Service that harms the others
         self.on_command = lambda host, verb: None  # runs after the service has acted, and before the command exits
         self.may_return = lambda revision: True  # False if that revision can be an ordinary change that repeats an earlier text
-        self.journal = []
+        self.journal = Journal()
         self.has_users = False
         self.environment = dict(os.environ)  # of the processes that have a clock
         self._requests = open_fifo(home / "requests")
