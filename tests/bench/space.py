@@ -106,7 +106,7 @@ def measure(args, node):
 def build_turn_cpu(directory):
     library = pathlib.Path(directory, "turn_cpu.so")
     source = pathlib.Path(__file__).resolve().parent / "turn_cpu.c"
-    subprocess.run(["cc", "-D_GNU_SOURCE", "-O2", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
+    subprocess.run(["cc", "-D_GNU_SOURCE", "-Wall", "-Wextra", "-O2", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
     return str(library)
 
 

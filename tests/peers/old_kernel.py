@@ -15,7 +15,8 @@ HERE = pathlib.Path(__file__).parent
 def build(directory):
     """Returns the path of the launcher of old_kernel.c. It is static, so it runs in any root."""
     program = directory / "old_kernel"
-    subprocess.run([*os.environ.get("CC", "cc").split(), "-O1", "-static", "-o", program, HERE / "old_kernel.c"], check=True)
+    compiler = os.environ.get("CC", "cc").split()
+    subprocess.run([*compiler, *preload.WARNINGS, "-O1", "-static", "-o", program, HERE / "old_kernel.c"], check=True)
     return program
 
 

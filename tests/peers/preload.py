@@ -9,6 +9,8 @@ import sys
 import tempfile
 import zlib
 
+WARNINGS = ["-Wall", "-Wextra", "-Wshadow", "-Wformat=2", *["-Werror"] * bool(os.environ.get("CI"))]
+
 
 def build(source, directory, *more_sources):
     """Puts the shared library into that directory, and returns its path. The compiler's result is cached beside the bytecode."""
@@ -17,7 +19,7 @@ def build(source, directory, *more_sources):
     cached = pathlib.Path(sys.pycache_prefix or directory, f"{source.stem}.{checksum:08x}")
     if not cached.exists():
         with tempfile.TemporaryDirectory(dir=cached.parent) as scratch:  # other tests may be compiling it too
-            subprocess.run([*compiler.split(), "-O1", "-shared", "-fPIC", "-o", f"{scratch}/library", *sources], check=True)
+            subprocess.run([*compiler.split(), *WARNINGS, "-O1", "-shared", "-fPIC", "-o", f"{scratch}/library", *sources], check=True)
             os.rename(f"{scratch}/library", cached)
     return shutil.copy(cached, directory / f"{source.stem}.so")
 

@@ -12,6 +12,7 @@ TODAYS_FILES = [
     # These stand in for the machine, so they must know the clocks, the calls and the unit settings that today's programs use.
     "tests/peers/clocks.py",
     "tests/peers/clock_preload.c",
+    "tests/peers/preload.py",
     "tests/peers/bin/systemctl",
     "tests/sync/failing_writes.c",
     # This must work with the machine's version of pytest.
