@@ -19,7 +19,8 @@ dist_noinst_SCRIPTS =
 BUILT_SOURCES =
 CLEANFILES =
 EXTRA_DIST = README.md ARCHITECTURE.md HACKING.md NEWS COPYING .ci/run .clang-format .clang-tidy .editorconfig ruff.toml
-EXTRA_DIST += CONTRIBUTING.md SECURITY.md .ci/allowed-skips .github/workflows/ci.yml .github/workflows/soak.yml
+EXTRA_DIST += CONTRIBUTING.md SECURITY.md .ci/allowed-skips .github/workflows/ci.yml .github/workflows/release.yml \
+	.github/workflows/soak.yml
 EXTRA_DIST += ctl/README.md fsd/README.md mvcc/README.md net/README.md raftd/README.md
 EXTRA_DIST += raftd/api/README.md raftd/node/README.md raftd/state/README.md
 TESTS =

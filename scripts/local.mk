@@ -5,8 +5,9 @@ CHECKS = scripts/check-events scripts/check-includes scripts/check-links scripts
 dist_noinst_SCRIPTS += $(CHECKS) scripts/build scripts/check scripts/install-deps scripts/install-docs scripts/stages scripts/summary scripts/test scripts/try \
 	scripts/check-new scripts/no-services tests/scripts/test_check.sh tests/scripts/test_checks tests/scripts/test_lock_holder.sh tests/scripts/test_mount_helper.sh tests/scripts/test_try.sh tests/scripts/test_new_files \
 	tests/scripts/test_units.sh
-dist_noinst_SCRIPTS += scripts/build-packages scripts/build-release scripts/soak
-runner_tests = tests/scripts/test_configure.sh tests/scripts/test_install_deps.sh tests/scripts/test_selection.sh tests/scripts/test_soak.sh
+dist_noinst_SCRIPTS += scripts/build-packages scripts/build-release scripts/draft-release scripts/soak
+runner_tests = tests/scripts/test_configure.sh tests/scripts/test_draft_release.sh tests/scripts/test_install_deps.sh \
+	tests/scripts/test_selection.sh tests/scripts/test_soak.sh
 dist_noinst_SCRIPTS += $(runner_tests)
 TESTS += $(runner_tests)
 EXTRA_DIST += scripts/README.md scripts/layers.py scripts/quick.sh scripts/rooms.py .shellcheckrc
