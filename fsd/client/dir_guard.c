@@ -3,6 +3,7 @@
 
 #include "common/cleanup.h"
 #include "common/planted.h"
+#include "fsd/client/permitted.h"
 #include "fsd/client/store.h"
 
 /*
@@ -43,6 +44,8 @@ static bool has_reached_successor(const struct op_guard *g, unsigned n, const st
 static bool needs_guard(const struct op *op, const struct ino *dir)
 {
     if (!dir || !dir->identity.seen.rev) /* no keys are known to compare with */
+        return false;
+    if (!permitted_key(op->fs, ino_key(dir))) /* the user has lost that permission, and one denied key would fail the request */
         return false;
     return view_is_writable(dir->view) && !fs_is_top(op->fs, dir);
 }

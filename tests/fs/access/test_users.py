@@ -147,15 +147,22 @@ def test_a_user_works_in_the_permitted_prefix(users, mount_as):
     sh("rm -r d lock", cwd=m.path)
 
 
+def is_read_only(path):
+    return not os.stat(path).st_mode & stat.S_IWUSR
+
+
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
-def test_a_write_reads_no_forbidden_directory_for_the_offline_cache(users, mount_as, tmp_path):
-    m = mount_as("alice", PASSWORD, "prefix=/app/", "allow_other", f"keep={tmp_path}/kept")
+@pytest.mark.parametrize("keeps", [False, True])
+def test_a_user_keeps_working_in_the_directory_that_stays_permitted(users, mount_as, tmp_path, keeps):
+    """Requests used to read keys of its parents: to guard against their replacement, and for the modes in the offline cache."""
+    m = mount_as("alice", PASSWORD, "prefix=/app/", *["allow_other", f"keep={tmp_path}/kept"] * keeps)
     sh("mkdir -p db/own; echo 1 >db/own/f", cwd=m.path)
     users.ctl("role", "grant-permission", "app", "readwrite", "--prefix", "/app/db/own/")
     users.ctl("role", "revoke-permission", "app", "--prefix", "/app/")
     try:
-        m.clock.sleep(1)
-        wait_until("a write succeeds", lambda: sh("echo 2 >db/own/f", cwd=m.path, check=False).returncode == 0 or m.clock.advance(1))
+        wait_until("the mount knows its permissions", lambda: m.clock.advance(1) or refused(read, m.at("limit")) and is_read_only(m.path))
+        sh("echo 2 >db/own/f; mv db/own/f db/own/g", cwd=m.path)
+        assert read(m.at("db/own/g")) == b"2\n" and os.listdir(m.at("db")) == ["own"]
     finally:
         users.ctl("role", "grant-permission", "app", "readwrite", "--prefix", "/app/")
         users.ctl("role", "revoke-permission", "app", "--prefix", "/app/db/own/")
