@@ -36,6 +36,11 @@ bench-watches: optimized-programs tests/bench/watch_load
 	$(bench_peers) $(srcdir)/tests/bench/watches.py $(WATCHESFLAGS) tests/bench/watch_load "etcd=$$peers/etcd-3.5.21" raftd=raftd/raftd
 .PHONY: bench-keys bench-watches
 
+# The network of pmxcfs.py.
+EXTRA_PROGRAMS += tests/bench/delay_hub
+tests_bench_delay_hub_SOURCES = tests/bench/delay_hub.c
+tests_bench_delay_hub_LDADD = $(common_libs)
+
 # A set of keys is written again and again while old revisions go: what stays on disk, and what a put waits. SPACEFLAGS='--keys 10000000' for earnest.
 tests_bench_set_load_SOURCES = tests/bench/set_load.c
 tests_bench_set_load_LDADD = $(proto_libs) $(net_libs)
