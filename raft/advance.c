@@ -15,6 +15,13 @@ struct raft_link raft_get_link(const struct raft *r, raft_id id)
     return r->options.link_fn && id != r->options.id ? r->options.link_fn(r->options.link_arg, id) : (struct raft_link){0};
 }
 
+bool raft_gets_commit_promptly(const struct raft *r, raft_id id)
+{
+    int slot = raft_slot(r, id);
+
+    return slot >= 0 && r->progress[slot].state == RAFT_REPLICATE && !raft_get_link(r, id).is_slow;
+}
+
 /* A snapshot may wait for its turn, pause for writes, or take long to install. So it advances unless the owner reports otherwise. */
 static bool is_coming_nearer(const struct raft *r, unsigned slot)
 {

@@ -21,6 +21,9 @@ static void reset(struct raft *r, raft_term term)
     r->gives_way = r->commit_awaits_link = false;
     r->newest.from = r->pull.from = r->asked.from = 0;
     r->uncommitted_bytes = 0;
+    r->offerable.first = r->offerable.last = 0;
+    if (!PLANTED(offer_outlives_term))
+        r->offer = 0;
     if (!PLANTED(reads_outlive_term))
         raft_drop_reads(r);
     for (unsigned i = 0; i < RAFT_MEMBERS_MAX; i++)

@@ -40,6 +40,13 @@ bool raft_merge_entries(struct raft *r, const struct raft_message *m)
     return true;
 }
 
+static void take_offer(struct raft *r, raft_index index)
+{
+    if (index > r->offer)
+        r->offer = index;
+    raft_commit_to(r, raft_stored_offer(r));
+}
+
 void raft_on_append(struct raft *r, const struct raft_message *m)
 {
     struct raft_message *answer;
@@ -58,9 +65,13 @@ void raft_on_append(struct raft *r, const struct raft_message *m)
         if (PLANTED(truncate_without_conflict) && raft_log_last(&r->log) > last_new && last_new >= r->log.commit)
             raft_log_truncate(&r->log, last_new + 1);
         raft_commit_to(r, m->commit < last_new || PLANTED(commit_beyond_append) ? m->commit : last_new);
+        if (m->is_offer)
+            take_offer(r, m->index);
         answer_append(r, m, last_new);
         return;
     }
+    if (PLANTED(offer_unmatched) && m->is_offer)
+        take_offer(r, m->index);
     answer = answer_append(r, m, m->index);
     answer->reject = true;
     answer->hint_index = raft_log_agreement(&r->log, m->index, m->log_term);

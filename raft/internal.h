@@ -122,13 +122,14 @@ struct progress {
     bool is_tentative;      /* its probe was empty, and a full disk may drop entries: the window is one append until it takes some */
     bool active;            /* heard from in the last election_ticks */
     bool unfit;             /* it said last that it could not take the lead */
+    bool wants_offers;      /* by its last response to a heartbeat */
     bool denies_match;      /* it has rejected an entry that it had acknowledged */
     raft_index ahead;       /* it has committed this entry, which the leader lacks; 0: none */
     struct setbacks setbacks;
     struct ack_delay ack_delay;
     unsigned silent;        /* ticks since then, of a leader */
     raft_index lacks;       /* RAFT_PROBE: it said that it does not hold this entry of ours; 0: none */
-    raft_index sent_commit; /* the newest commit index that an append carried */
+    raft_index sent_commit; /* the newest commit index or offer that an append carried */
     uint64_t read_round;    /* the newest round of heartbeats that it answered */
     struct inflight *inflight; /* a ring of options.inflight_messages_max */
     unsigned inflight_from, inflight_count;
@@ -200,6 +201,11 @@ struct raft {
     raft_term led;               /* the last term in which we led; progress is of that term */
     raft_index term_start;       /* leader: the first entry of its term */
     uint32_t term_fingerprint;   /* leader: of the second one, once that exists */
+    raft_index offer;            /* the newest offer of this term that this leader has made, or this follower has received */
+    struct {
+        raft_index first, last;
+    } offerable;                 /* leader: the newest run of forwarded entries that may be offered */
+    bool wants_offers;
     raft_index mute_until;       /* leader: what is to be stored before anybody hears of its term (raft/leader.c) */
     struct raft_entry **kept;    /* proposals that came too late for it: for the next leader */
     size_t kept_count, kept_cap, kept_bytes;
@@ -306,6 +312,8 @@ void raft_fill_appends(struct raft *r);
 void raft_watch_progress(struct raft *r);
 bool raft_is_stuck(const struct raft *r, unsigned slot);
 unsigned raft_ack_ticks(const struct progress *p);
+/* Returns whether appends bring the commit index to the member promptly. Otherwise its read would wait for the next heartbeat. */
+bool raft_gets_commit_promptly(const struct raft *r, raft_id id);
 
 /* ahead.c */
 uint32_t raft_entry_fingerprint(const struct raft_entry *e);
@@ -343,6 +351,14 @@ void raft_on_late_pull_response(struct raft *r, const struct raft_message *m);
 void raft_on_pull(struct raft *r, const struct raft_message *m);
 void raft_on_pull_response(struct raft *r, const struct raft_message *m);
 void raft_fill_pull_response(struct raft *r);
+
+/* offer.c */
+/* Call it after the leader has appended these proposals of a follower. */
+void raft_note_forwarded(struct raft *r, struct raft_entry *const *entries, size_t count);
+/* Returns whether this leader can offer its whole log to the member now. */
+bool raft_can_offer(const struct raft *r, raft_id to);
+/* Returns the last offered entry that this follower has stored, and may therefore commit; or 0. */
+raft_index raft_stored_offer(const struct raft *r);
 
 /* read.c */
 void raft_queue_read(struct raft *r, raft_id from, uint64_t context);

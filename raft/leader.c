@@ -274,7 +274,10 @@ static bool send_append(struct raft *r, struct progress *p, raft_id to, bool wit
     m->commit = r->log.commit;
     m->entries = count ? raft_log_slot(&r->log, p->next) : NULL; /* valid until raft_advance: nothing moves before */
     m->entry_count = count;
-    p->sent_commit = r->log.commit;
+    m->is_offer = !count && raft_can_offer(r, to);
+    if (m->is_offer)
+        r->offer = m->index;
+    p->sent_commit = m->is_offer ? m->index : r->log.commit;
     if (p->state == RAFT_PROBE)
         p->paused = true;
     else if (count)
@@ -294,6 +297,13 @@ static bool stream_entries(struct raft *r, struct progress *p, raft_id to)
     return true;
 }
 
+static bool has_commit_news(const struct raft *r, const struct progress *p, raft_id to)
+{
+    if (p->sent_commit < r->log.commit)
+        return true;
+    return p->sent_commit < raft_log_last(&r->log) && raft_can_offer(r, to);
+}
+
 static void fill_one(struct raft *r, struct progress *p, raft_id to)
 {
     if (p->state == RAFT_PROBE && !p->paused) {
@@ -305,7 +315,7 @@ static void fill_one(struct raft *r, struct progress *p, raft_id to)
     if (p->next <= raft_log_last(&r->log) && !stream_entries(r, p, to))
         return;
     /* Nothing to carry the news that more is committed: an append of its own, so that followers apply without delay. */
-    if (p->sent_commit < r->log.commit && p->next > raft_log_last(&r->log))
+    if (p->next > raft_log_last(&r->log) && has_commit_news(r, p, to))
         send_append(r, p, to, false);
 }
 
@@ -382,6 +392,9 @@ void raft_on_heartbeat_response(struct raft *r, const struct raft_message *m)
     p = &r->progress[slot];
     raft_progress_heard(p);
     raft_note_fitness(r, p, m);
+    p->wants_offers = m->wants_offers;
+    if (PLANTED(offer_forgotten) && !m->wants_offers)
+        r->offer = 0;
     /* Heartbeats overtake bulk data, so the probe may still be queued behind it. */
     is_sending = raft_get_link(r, m->from).is_sending;
     if ((!is_sending || PLANTED(probe_carries_bulk)) && !PLANTED(probe_never_repeated))

@@ -13,6 +13,7 @@ libraft_a_SOURCES = \
 	raft/leader.c \
 	raft/link.h \
 	raft/log.c \
+	raft/offer.c \
 	raft/progress.c \
 	raft/pull.c \
 	raft/raft.c raft/raft.h \

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "common/planted.h"
 #include "raft/conf_change.h"
@@ -172,7 +173,9 @@ static enum status on_propose(struct raft *r, const struct raft_message *m)
         return ST_OK;
     if (!leads || r->transferee)
         return raft_keep_proposals(r, m->entries, m->entry_count);
-    return raft_append_proposals(r, m->entries, m->entry_count);
+    RETURN_IF_ERROR(raft_append_proposals(r, m->entries, m->entry_count));
+    raft_note_forwarded(r, m->entries, m->entry_count);
+    return ST_OK;
 }
 
 static enum status on_request(struct raft *r, const struct raft_message *m)
@@ -418,8 +421,10 @@ void raft_stored(struct raft *r, uint64_t batch)
 {
     if (batch >= r->hard_state_batch)
         r->hard_state_batch = 0;
-    if (raft_log_store(&r->log, batch))
-        raft_maybe_commit(r);
+    if (!raft_log_store(&r->log, batch))
+        return;
+    raft_maybe_commit(r);
+    raft_commit_to(r, raft_stored_offer(r));
 }
 
 void raft_applied(struct raft *r, raft_index index)
@@ -467,6 +472,7 @@ void raft_get_status(const struct raft *r, struct raft_status *ret_status)
         .last_term = raft_log_last_term(&r->log),
         .recovering = raft_is_recovering(r),
         .transferee = r->transferee,
+        .offer = r->offer,
         .uncommitted_bytes = r->uncommitted_bytes,
         .log_bytes = r->log.bytes,
     };

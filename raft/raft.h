@@ -110,6 +110,8 @@ struct raft_options {
     /* Returns the state of the link to a member. It must not call the core. NULL: all zeros. */
     struct raft_link (*link_fn)(void *arg, raft_id id);
     void *link_arg;
+    /* Returns whether a follower may commit this forwarded entry before the leader does (raft/offer.c). NULL: never. */
+    bool (*may_offer_fn)(const struct raft_entry *e);
     uint64_t random_seed;        /* of the election timeouts */
     size_t message_bytes_max;    /* entries in one message (always at least one entry), with RAFT_ENTRY_OVERHEAD_BYTES each */
     unsigned inflight_messages_max;
@@ -197,6 +199,8 @@ struct raft_message {
     uint64_t context;
     bool reject;
     bool transfer; /* VOTE: this election was ordered by the leader, leases do not hold it up */
+    bool is_offer;     /* APPEND: the leader has stored its log up to `index`, and the two members are a quorum */
+    bool wants_offers; /* HEARTBEAT_RESPONSE: raft_set_wants_offers */
     struct raft_entry **entries; /* index, index + 1, ...; the receiver takes its own references */
     size_t entry_count;
 };
@@ -260,6 +264,8 @@ enum raft_fitness {
     RAFT_UNFIT,         /* nor does it promise a vote, which it could not store */
 };
 void raft_set_fitness(struct raft *r, enum raft_fitness fitness);
+/* Sets whether this member stores entries promptly. Its leader makes offers only while all followers that vote do. Off at first. */
+void raft_set_wants_offers(struct raft *r, bool does);
 /* A follower takes its leader for lost: it grants votes, and pre-votes, without waiting for the lease to end. */
 void raft_forget_leader(struct raft *r);
 
@@ -348,6 +354,7 @@ struct raft_status {
     raft_term last_term;
     bool recovering;                 /* it lost its log and has not caught up: no votes, no campaigns */
     raft_id transferee;              /* 0: no transfer under way */
+    raft_index offer;                /* leader: its newest offer, for which reads wait; 0: none */
     size_t uncommitted_bytes;        /* leader */
     size_t log_bytes;                /* data of the entries held */
 };

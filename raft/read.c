@@ -5,6 +5,7 @@
  * its own that is never used again: an answer confirms its round and those before, never a later one.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/mem.h"
 #include "common/planted.h"
@@ -68,23 +69,21 @@ static bool request_confirms_leader(const struct raft *r, const struct raft_mess
     return is_quorum_with(r, m->from);
 }
 
-/* Returns whether appends bring the commit index to the member promptly. Otherwise its read would wait for the next heartbeat. */
-static bool gets_commit_promptly(const struct raft *r, raft_id id)
+/* A follower may have committed whatever was offered to it. */
+static raft_index read_index(const struct raft *r)
 {
-    int slot = raft_slot(r, id);
-
-    return slot >= 0 && r->progress[slot].state == RAFT_REPLICATE && !raft_get_link(r, id).is_slow;
+    return MAX(r->log.commit, r->offer);
 }
 
 void raft_on_read_request(struct raft *r, const struct raft_message *m)
 {
-    bool is_direct = gets_commit_promptly(r, m->from) && request_confirms_leader(r, m);
+    bool is_direct = raft_gets_commit_promptly(r, m->from) && request_confirms_leader(r, m);
 
     if (!is_direct) {
         raft_queue_read(r, m->from, m->context);
         return;
     }
-    send_read_index(r, m->from, m->context, r->log.commit);
+    send_read_index(r, m->from, m->context, PLANTED(offer_not_in_direct_read) ? r->log.commit : read_index(r));
     if (PLANTED(direct_read_confirms_others) && r->read_count) {
         r->progress[raft_slot(r, m->from)].read_round = r->read_round;
         raft_confirm_reads(r);
@@ -111,7 +110,7 @@ void raft_begin_read_round(struct raft *r)
         r->read_round++;
     while (i > 0 && !r->reads[i - 1].round) {
         r->reads[i - 1].round = r->read_round;
-        r->reads[i - 1].index = r->log.commit;
+        r->reads[i - 1].index = PLANTED(offer_not_in_round) ? r->log.commit : read_index(r);
         i--;
     }
     raft_confirm_reads(r); /* alone, we are a quorum */

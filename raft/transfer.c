@@ -41,6 +41,7 @@ void raft_answer_heartbeat(struct raft *r, raft_id to, uint64_t context)
     struct raft_message *answer = raft_emit(r, &r->out, RAFT_MSG_HEARTBEAT_RESPONSE, to);
 
     answer->context = context;
+    answer->wants_offers = r->wants_offers;
     answer->reject = raft_conf_is_voter(&r->conf, r->options.id) && !raft_may_campaign(r);
 }
 

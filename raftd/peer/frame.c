@@ -19,7 +19,7 @@
 _Static_assert(MESSAGE_HEADER_BYTES + ENTRY_HEADER_BYTES + COMMAND_BYTES_MAX <= PEER_FRAME_BYTES_MAX, "every command must fit into a frame");
 _Static_assert(SNAPSHOT_HEADER_BYTES + SNAPSHOT_MESSAGE_BYTES_MAX <= PEER_FRAME_BYTES_MAX, "every record must fit into a frame");
 
-enum { FLAG_REJECT = 1, FLAG_TRANSFER = 2 };
+enum { FLAG_REJECT = 1, FLAG_TRANSFER = 2, FLAG_OFFER = 4, FLAG_WANTS_OFFERS = 8 };
 
 /* Room for a payload of len bytes; frame_close fills the header once it is written. */
 static uint8_t *frame_open(struct buf *out, size_t len)
@@ -103,6 +103,12 @@ void frame_append_refusal(struct buf *out, const char *why)
     frame_close(out, 1 + len);
 }
 
+static uint8_t flags_of(const struct raft_message *m)
+{
+    return (uint8_t)((m->reject ? FLAG_REJECT : 0) | (m->transfer ? FLAG_TRANSFER : 0) | (m->is_offer ? FLAG_OFFER : 0) |
+                     (m->wants_offers ? FLAG_WANTS_OFFERS : 0));
+}
+
 void frame_append_message(struct buf *out, const struct raft_message *m)
 {
     size_t len = MESSAGE_HEADER_BYTES;
@@ -113,7 +119,7 @@ void frame_append_message(struct buf *out, const struct raft_message *m)
     p = frame_open(out, len);
     p = put_u8(p, FRAME_MESSAGE);
     p = put_u8(p, (uint8_t)m->type);
-    p = put_u8(p, (uint8_t)((m->reject ? FLAG_REJECT : 0) | (m->transfer ? FLAG_TRANSFER : 0)));
+    p = put_u8(p, flags_of(m));
     p = put_u8(p, 0);
     p = put_le64(put_le64(p, m->from), m->to);
     p = put_le64(put_le64(p, m->term), m->log_term);
@@ -289,6 +295,8 @@ enum status frame_decode_message(struct slice payload, struct raft_message *ret_
     read_u8(&r);
     m.reject = flags & FLAG_REJECT;
     m.transfer = flags & FLAG_TRANSFER;
+    m.is_offer = flags & FLAG_OFFER;
+    m.wants_offers = flags & FLAG_WANTS_OFFERS;
     m.from = read_le64(&r);
     m.to = read_le64(&r);
     m.term = read_le64(&r);

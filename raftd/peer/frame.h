@@ -7,8 +7,8 @@
  *     greeting   1 kind (1), 3 zero, 4 magic "RFTP", 4 protocol version, 8 cluster id, 8 from, 8 to, 8 incarnation of the
  *                sender's data directory, from version 4 on: 1 level of its program; 1 number of its peer URLs, each: 2 length, text
  *     refusal    1 kind (2), then text: why the dialled member does not talk to the dialler
- *     message    1 kind (3), 1 type, 1 flags (1 reject, 2 transfer), 1 zero, 8 from, 8 to, 8 term, 8 log term,
- *                8 index, 8 commit, 8 hint index, 8 hint term, 8 context, 4 number of entries, entries
+ *     message    1 kind (3), 1 type, 1 flags (1 reject, 2 transfer, 4 offer, 8 wants offers), 1 zero, 8 from, 8 to, 8 term,
+ *                8 log term, 8 index, 8 commit, 8 hint index, 8 hint term, 8 context, 4 number of entries, entries
  *     snapshot   1 kind (4), 1 type, 2 zero, 4 CRC-32C (raft/snapshot.h), 8 from, 8 to, 8 term, 8 transfer, 8 sequence,
  *                8 index, 8 log term, 8 revision, then the data: ids of members, records of the store, leases, or the small state
  *     question   1 kind (5), 3 zero, 4 magic, 4 protocol version, from version 4 on: 1 level: who are you? Instead of a greeting, by one

@@ -77,6 +77,11 @@ static bool refuses_options(struct env *e, const struct command *c)
     return false;
 }
 
+static bool may_offer(const struct raft_entry *e)
+{
+    return !e->len || e->data[0] != '!';
+}
+
 static void do_add_nodes(struct env *e, const struct command *c, const char *input)
 {
     unsigned long count = c->arg_count ? strtoul(c->args[0].key, NULL, 10) : 0;
@@ -88,6 +93,7 @@ static void do_add_nodes(struct env *e, const struct command *c, const char *inp
         .check_quorum = is_true(c, "checkquorum"),
         .step_down_on_removal = is_true(c, "step-down-on-removal"),
         .pull_log = is_true(c, "pull-log"),
+        .may_offer_fn = may_offer,
         .message_bytes_max = SIZE_MAX / 2,
         .inflight_messages_max = (unsigned)strtoul(value_of(c, "inflight", "256"), NULL, 10),
         .inflight_bytes_max = SIZE_MAX,
@@ -196,6 +202,16 @@ static void do_set_unfit(struct env *e, const struct command *c, const char *inp
     (void)input;
     if (n)
         raft_set_fitness(n->raft, c->arg_count > 1 && !strcmp(c->args[1].key, "true") ? RAFT_UNFIT : RAFT_FIT);
+}
+
+static void do_want_offers(struct env *e, const struct command *c, const char *input)
+{
+    (void)input;
+    for (unsigned i = 0; i < c->arg_count; i++) {
+        struct node *n = node_arg(e, c, i);
+        if (n)
+            raft_set_wants_offers(n->raft, true);
+    }
 }
 
 static void do_report_snapshot(struct env *e, const struct command *c, const char *input)
@@ -626,6 +642,7 @@ static const struct {
     {"tick-election", do_tick_election, ""},
     {"tick-heartbeat", do_tick_heartbeat, ""},
     {"transfer-leadership", do_transfer, " from to "},
+    {"want-offers", do_want_offers, ""},
 };
 
 /* A value that nobody reads would be a rule that is not tested. */

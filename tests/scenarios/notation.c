@@ -167,6 +167,10 @@ void notation_parcel(struct buf *out, const struct parcel *p, unsigned indent)
         buf_printf(out, " Rejected (Hint: %llu)", (unsigned long long)m->hint_index);
     if (m->commit)
         buf_printf(out, " Commit:%llu", (unsigned long long)m->commit);
+    if (m->is_offer)
+        buf_append_text(out, " Offer");
+    if (m->wants_offers)
+        buf_append_text(out, " WantsOffers");
     if (p->kind == PARCEL_APPEND && p->has_hard) {
         buf_printf(out, " Commit:%llu", (unsigned long long)p->hard.commit);
         if (p->hard.vote)

@@ -28,6 +28,8 @@ static struct raft_message draw_message(struct rng *rng, struct raft_entry **ent
                              .context = rng_next(rng),
                              .reject = rng_below(rng, 2),
                              .transfer = rng_below(rng, 2),
+                             .is_offer = rng_below(rng, 2),
+                             .wants_offers = rng_below(rng, 2),
                              .entries = entries,
                              .entry_count = rng_below(rng, 4)};
 
@@ -44,6 +46,7 @@ static void check_equal(const struct raft_message *a, const struct raft_message 
     assert_true(a->type == b->type && a->from == b->from && a->to == b->to && a->term == b->term);
     assert_true(a->log_term == b->log_term && a->index == b->index && a->commit == b->commit);
     assert_true(a->hint_index == b->hint_index && a->hint_term == b->hint_term && a->context == b->context);
+    assert_true(a->is_offer == b->is_offer && a->wants_offers == b->wants_offers);
     assert_true(a->reject == b->reject && a->transfer == b->transfer && a->entry_count == b->entry_count);
     for (size_t i = 0; i < a->entry_count; i++) {
         assert_int_equal(b->entries[i]->index, a->type == RAFT_MSG_PROPOSE ? 0 : a->index + 1 + i);

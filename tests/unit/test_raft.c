@@ -731,6 +731,8 @@ static void garbage_from_peers_is_ignored(void **state)
             .context = rng_next(&rng),
             .reject = rng_below(&rng, 2),
             .transfer = rng_below(&rng, 2),
+            .is_offer = rng_below(&rng, 2),
+            .wants_offers = rng_below(&rng, 2),
             .entries = list,
             .entry_count = rng_below(&rng, 4),
         };
