@@ -16,6 +16,7 @@ void core_rules_fini(struct core_rules *r)
     }
     free(r->entries);
     free(r->leaders);
+    free(r->terms);
 }
 
 void *sim_grow(void *array, size_t *cap, uint64_t index, size_t size)
@@ -83,20 +84,63 @@ void core_rules_check_durable(const struct core_rules *r, bool reads_disks)
               r->commit_conf.voter_count, r->commit_conf.outgoing_count);
 }
 
+static struct rule_term *term_row(struct core_rules *r, raft_term term)
+{
+    r->terms = sim_grow(r->terms, &r->terms_cap, term, sizeof *r->terms);
+    return &r->terms[term];
+}
+
+static bool is_on_quorum(const struct rule_term *t, raft_index index)
+{
+    bool there[WORLD_NODES_MAX];
+
+    for (unsigned i = 0; i < WORLD_NODES_MAX; i++)
+        there[i] = t->stored[i] >= index;
+    return t->conf.voter_count && core_rules_is_quorum(&t->conf, there);
+}
+
+/* Records what the member's disk holds of its current term. No check looks at an offer, so none depends on an offer being right. */
+static void note_disk(struct core_rules *r, const struct core_watch *w)
+{
+    const struct raft *core = w->core;
+    struct rule_term *t = term_row(r, core->term);
+    raft_index stored = core->log.stored;
+
+    if (core->role == RAFT_LEADER)
+        t->conf = core->conf;
+    if (stored > t->stored[w->number] && raft_log_term(&core->log, stored) == core->term &&
+        r->is_durable_fn(r->arg, w->number, stored, core->term, false))
+        t->stored[w->number] = stored;
+    for (unsigned i = 0; i < WORLD_NODES_MAX; i++)
+        if (t->stored[i] > t->on_quorum && is_on_quorum(t, t->stored[i]))
+            t->on_quorum = t->stored[i];
+}
+
+/* Returns whether the disks of a quorum have committed the entry in the member's current term. */
+static bool is_committed_by_disks(struct core_rules *r, const struct raft *core, raft_index index)
+{
+    return index <= term_row(r, core->term)->on_quorum;
+}
+
 /*
  * The member is the first to know that an entry is committed. The configuration in force is the leader's. A member that does not lead
- * can be the first only when it restarts as the only voter, and has yet to replay the changes that made it so.
+ * can be the first by a direct commit, or when it restarts as the only voter, and has yet to replay the changes that made it so.
  */
 static void check_new_commit(struct core_rules *r, const struct raft *core)
 {
     const struct raft_conf *conf = core->role == RAFT_LEADER ? &core->conf : &r->newest_conf;
     bool is_changing = core->pending_conf > core->log.applied || conf->outgoing_count || memcmp(conf, &r->commit_conf, sizeof *conf) != 0;
+    bool is_direct = core->role == RAFT_FOLLOWER && core->leader;
 
+    SIM_CHECK(!is_direct || is_committed_by_disks(r, core, core->log.commit),
+              "commitment: member %llu commits entry %llu before its leader, and no quorum has stored it in term %llu",
+              NUMBER(core->options.id - 1), NUMBER(core->log.commit), NUMBER(core->term));
+    SIM_COUNT(DIRECT_COMMITS, is_direct);
     SIM_COUNT(CHANGE_COMMITS, is_changing && r->last);
     SIM_COUNT(JOINT_COMMITS, conf->outgoing_count != 0);
     r->last = core->log.commit;
     r->commit_conf = *conf;
-    core_rules_check_durable(r, is_changing);
+    core_rules_check_durable(r, is_changing || is_direct);
 }
 
 /* State machine safety, and log matching below the commit: an index is one entry, for everybody and for ever. */
@@ -109,6 +153,7 @@ void core_rules_check_commit(struct core_rules *r, unsigned number)
     SIM_CHECK(l->commit >= w->commit && l->applied >= w->applied,
               "commitment: member %u goes back from commit %llu, applied %llu to %llu, %llu", w->number, NUMBER(w->commit),
               NUMBER(w->applied), NUMBER(l->commit), NUMBER(l->applied));
+    note_disk(r, w);
     for (raft_index i = from + 1; i <= l->commit; i++) {
         const struct raft_entry *e = *raft_log_slot(l, i);
         struct rule_entry *known;
@@ -119,7 +164,8 @@ void core_rules_check_commit(struct core_rules *r, unsigned number)
         SIM_CHECK(known->term == e->term && known->crc == crc_of(e),
                   "state machine safety: entry %llu is of term %llu for member %u, and was committed in term %llu", NUMBER(i),
                   NUMBER(e->term), w->number, NUMBER(known->term));
-        if (w->core->role == RAFT_LEADER && w->core->term < known->known_in) /* a deposed leader can count late acknowledgements */
+        /* A deposed leader can count late acknowledgements, and its follower can finish a late sync. */
+        if (w->core->term < known->known_in && (w->core->role == RAFT_LEADER || is_committed_by_disks(r, w->core, i)))
             known->known_in = w->core->term;
         if (e->type == RAFT_ENTRY_CONF && i > w->start_commit)
             w->learned_change = i;
@@ -596,6 +642,8 @@ raft_index core_rules_on_alone(struct core_rules *r, unsigned number, const stru
     r->newest_applied = keep;
     for (size_t i = core->term + 1; i < r->leaders_cap; i++)
         r->leaders[i] = 0;
+    for (size_t i = core->term; i < r->terms_cap; i++)
+        r->terms[i] = (struct rule_term){0};
     w->acked_in = w->acked_term = 0;
     w->acked = 0;
     return keep;
@@ -611,6 +659,7 @@ void core_rules_on_receive(struct core_rules *r, unsigned number, const struct r
 {
     struct core_watch *w = &r->watches[number];
 
+    core_rules_check_commit(r, number); /* while it is still in that term */
     note_leader(r, w);
     core_rules_on_heard(r, number, m->from);
     w->commit_before = w->core->log.commit;
@@ -642,6 +691,7 @@ void core_rules_on_stepped(struct core_rules *r, unsigned number, const struct r
     struct core_watch *w = &r->watches[number];
     const struct raft_log *l = &w->core->log;
     raft_index compared = m->index + m->entry_count, commit = l->commit;
+    bool is_proven = commit <= m->commit || is_committed_by_disks(r, w->core, commit);
 
     note_heard_leader(w, m);
     if (m->type == RAFT_MSG_HEARTBEAT_RESPONSE)
@@ -650,7 +700,7 @@ void core_rules_on_stepped(struct core_rules *r, unsigned number, const struct r
               NUMBER(w->core->term));
     /* Figure 2, AppendEntries rule 5. */
     if ((m->type == RAFT_MSG_APPEND || m->type == RAFT_MSG_PULL_RESPONSE) && commit > w->commit_before)
-        SIM_CHECK((commit <= compared && commit <= m->commit) || is_proven_by_later_change(l, m),
+        SIM_CHECK((commit <= compared && is_proven) || is_proven_by_later_change(l, m),
                   "commitment: member %u commits up to entry %llu by entries up to %llu and a commit of %llu", number, NUMBER(commit),
                   NUMBER(compared), NUMBER(m->commit));
     /* raft/pull.c: only of a log that is newer, by Raft 5.4.1, than the one that it had. */
@@ -709,6 +759,7 @@ void core_rules_on_send(struct core_rules *r, unsigned number, const struct raft
 {
     struct core_watch *w = &r->watches[number];
 
+    note_disk(r, w);
     note_leader(r, w);
     check_memory(w, m);
     if (m->type == RAFT_MSG_APPEND || m->type == RAFT_MSG_HEARTBEAT)

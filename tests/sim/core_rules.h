@@ -13,8 +13,15 @@
 /* Of the log, by index, as the first member said that knew it committed. */
 struct rule_entry {
     raft_term term;     /* 0: nobody did yet */
-    raft_term known_in; /* the term that member was in, or the lowest in which a leader committed it */
+    raft_term known_in; /* the term that member was in, or the lowest in which a leader or a quorum of disks committed it */
     uint32_t crc;
+};
+
+/* The entries of one term that the members have stored while they were in that term. */
+struct rule_term {
+    struct raft_conf conf; /* of its leader */
+    raft_index stored[WORLD_NODES_MAX];
+    raft_index on_quorum; /* so far the term has committed by Raft 5.4.2, whether or not any member knows */
 };
 
 /* A read that a leader was asked for, and the newest round of heartbeats that it had sent before. */
@@ -80,6 +87,8 @@ struct core_rules {
     raft_index last;  /* known to be committed */
     raft_id *leaders; /* by term; 0: none */
     size_t leaders_cap;
+    struct rule_term *terms;
+    size_t terms_cap;
     struct raft_conf commit_conf; /* in force when `last` was committed */
     struct raft_conf newest_conf; /* of the member that has applied the most... */
     raft_index newest_applied;    /* ...up to this entry */

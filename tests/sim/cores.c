@@ -252,6 +252,8 @@ static void on_message(void *arg, unsigned number, unsigned from, struct slice f
     SIM_ASSERT(frame_next(frame, PEER_FRAME_BYTES_MAX, &payload, &frame_len) == ST_OK && frame_len == frame.len &&
                    frame_decode_message(payload, &message) == ST_OK,
                "a frame does not come back as it was");
+    if (m->is_old_release)
+        message.is_offer = message.wants_offers = false;
     brings_log = message.type == RAFT_MSG_APPEND || message.type == RAFT_MSG_PULL_RESPONSE;
     core_rules_on_heard(&m->shared->rules, number, from + 1);
     dismiss_if_removed(m, &m->shared->members[from]);
@@ -604,6 +606,12 @@ void core_read(struct sim_core *m)
 
 /* ---- life and death ---- */
 
+static bool may_offer(const struct raft_entry *e)
+{
+    (void)e;
+    return true;
+}
+
 void core_start(struct sim_core *m)
 {
     struct cores *s = m->shared;
@@ -619,6 +627,7 @@ void core_start(struct sim_core *m)
                              .lost_term = d->lost_term,
                              .judge_conf_fn = judge_change,
                              .judge_conf_arg = m,
+                             .may_offer_fn = m->is_old_release ? NULL : may_offer,
                              .random_seed = rng_next(&s->world.rng),
                              .message_bytes_max = s->message_bytes,
                              .inflight_messages_max = s->inflight,
@@ -636,6 +645,7 @@ void core_start(struct sim_core *m)
     o.entries = d->entries;
     o.entry_count = d->count;
     m->raft = raft_new(&o);
+    raft_set_wants_offers(m->raft, !m->is_old_release);
     world_set_up(&s->world, m->number, true);
     m->clock_percent = (unsigned)world_between(&s->world, 90, 110);
     m->stalled_until_ns = 0;

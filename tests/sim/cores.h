@@ -55,6 +55,7 @@ struct sim_core {
     struct core_batch *batches;
     size_t batch_count, batch_cap;
     bool store_due, led;
+    bool is_old_release; /* it knows no offers; set it before core_start */
     int64_t stalled_until_ns;
     unsigned clock_percent;
     raft_id installs; /* who announced the snapshot that is being installed; 0: none is */

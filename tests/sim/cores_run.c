@@ -95,6 +95,7 @@ static void crash(struct cores_run *run, struct sim_core *m)
     remains.has_unsynced = world_chance(w, 500);
     remains.has_mark = world_chance(w, 500);
     core_crash(m, remains);
+    m->is_old_release = world_chance(w, 150);
     world_within(&run->cores.world, run->outage_ns, m->actor, on_restart, &run->cores, m->number);
 }
 

@@ -197,6 +197,8 @@ static void receive(struct sim_member *m, void *arg)
     INVARIANT(frame_decode_message(payload, &message) == ST_OK);
     if (message.type == RAFT_MSG_PROPOSE && !m->process.program)
         message.transfer = false; /* release 0.1 ignores it */
+    if (m->process.program < LEVEL_NOW) /* an older release neither takes nor makes offers */
+        message.is_offer = message.wants_offers = false;
     core_rules_on_receive(rules, m->number, &message);
     node_step(m->node, &message);
     rules_on_stepped(m, &message);

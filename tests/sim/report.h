@@ -36,6 +36,7 @@ void sim_catch_alarms(void (*fn)(void *arg, const char *format), void *arg);
     X(ELECTIONS, "elections")                                                                                                              \
     X(CHANGE_COMMITS, "commits during a membership change")                                                                                \
     X(JOINT_COMMITS, "commits in a joint configuration")                                                                                   \
+    X(DIRECT_COMMITS, "commits that a follower knew first")                                                                                \
     X(CHECKPOINTS, "checkpoints")                                                                                                          \
     X(SNAPSHOTS, "installed snapshots")                                                                                                    \
     X(SLOW_SNAPSHOTS, "snapshots on a slow line")                                                                                          \

@@ -141,9 +141,11 @@ static void checkpoint(struct sim_core *m, const struct step *step)
 
 static void crash(struct sim_core *m, const struct step *step)
 {
-    bool has_power = step->action == STEP_KILL;
+    bool has_power = step->action != STEP_POWER_CUT;
 
     core_crash(m, (struct core_remains){.batches = step->argument, .has_unsynced = has_power, .has_mark = has_power});
+    if (step->action == STEP_OTHER_RELEASE)
+        m->is_old_release = !m->is_old_release;
     core_start(m);
 }
 
@@ -164,6 +166,7 @@ static const struct action {
     [STEP_CHECKPOINT] = {"checkpoint", checkpoint},
     [STEP_KILL] = {"kill", crash},
     [STEP_POWER_CUT] = {"power cut", crash},
+    [STEP_OTHER_RELEASE] = {"restart as the other release", crash},
 };
 
 /* ---- a run ---- */

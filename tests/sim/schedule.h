@@ -29,6 +29,7 @@ enum step_action {
     STEP_CHECKPOINT,
     STEP_KILL, /* the member starts again at once, as after the next action */
     STEP_POWER_CUT,
+    STEP_OTHER_RELEASE, /* a kill, after which the member has gained or lost direct commits */
     STEP_ACTIONS
 };
 

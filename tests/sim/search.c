@@ -23,7 +23,7 @@
 #define DRAWS_BEFORE_SHRINKING 4 /* and a shorter one after so many times */
 
 /* A member is in one situation for each aspect. Their combinations would be too many to visit. */
-enum aspect { ASPECT_TERMS, ASPECT_CHANGES, ASPECTS };
+enum aspect { ASPECT_TERMS, ASPECT_CHANGES, ASPECT_OFFERS, ASPECTS };
 
 struct description {
     enum aspect aspect;
@@ -188,6 +188,43 @@ static void describe_changes(const struct sim_core *m, struct description *d)
     add_hazard(d, lacks_commits && could_be_elected(m));
 }
 
+/* Returns the member that leads this member's term, or NULL. */
+static const struct raft *find_leader(const struct sim_core *m)
+{
+    for (unsigned i = 0; i < m->shared->count; i++) {
+        const struct raft *other = m->shared->members[i].raft;
+        if (other->role == RAFT_LEADER && other->term == m->raft->term)
+            return other;
+    }
+    return NULL;
+}
+
+static unsigned count_offer_takers(const struct raft *leader)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < leader->members.count; i++)
+        count += leader->progress[i].wants_offers;
+    return count;
+}
+
+static void describe_offers(const struct sim_core *m, struct description *d)
+{
+    const struct raft *core = m->raft, *leader = find_leader(m);
+    bool is_offer_open = leader && leader->offer > leader->log.commit;
+    bool is_ahead = leader && core->log.commit > leader->log.commit;
+
+    add_digit(d, core->conf.voter_count, 4);
+    add_digit(d, m->is_old_release, 1);
+    add_digit(d, m->read_count, 1);
+    add_digit(d, leader ? count_offer_takers(leader) : 0, 2);
+    add_hazard(d, is_offer_open);
+    add_hazard(d, is_offer_open && has_diverged(m));
+    add_hazard(d, core->role == RAFT_FOLLOWER && core->offer > core->log.stored);
+    add_hazard(d, is_ahead);
+    add_hazard(d, is_ahead && m->is_old_release);
+}
+
 static struct description describe(const struct sim_core *m, enum aspect aspect)
 {
     struct description d = {.aspect = aspect};
@@ -196,8 +233,10 @@ static struct description describe(const struct sim_core *m, enum aspect aspect)
     add_digit(&d, m->batch_count, 1);
     if (aspect == ASPECT_TERMS)
         describe_terms(m, &d);
-    else
+    else if (aspect == ASPECT_CHANGES)
         describe_changes(m, &d);
+    else
+        describe_offers(m, &d);
     add_digit(&d, aspect, ASPECTS - 1);
     return d;
 }
@@ -340,13 +379,13 @@ static struct step draw_step(struct search *search, const struct cores *s, unsig
         enum step_action action;
         bool is_for_leader;
     } choices[] = {
-        {10, STEP_WAIT, false},     {20, STEP_CAMPAIGN, false}, {10, STEP_ADD_VOTER, true},  {2, STEP_ADD_LEARNER, true},
-        {12, STEP_REMOVE, true},    {6, STEP_WRITE, true},      {1, STEP_READ, false},       {10, STEP_TICK, true},
-        {3, STEP_DOWN, true},       {2, STEP_SYNC, false},      {2, STEP_CHECKPOINT, false}, {8, STEP_KILL, false},
-        {8, STEP_POWER_CUT, false},
+        {10, STEP_WAIT, false},     {20, STEP_CAMPAIGN, false}, {10, STEP_ADD_VOTER, true},     {2, STEP_ADD_LEARNER, true},
+        {12, STEP_REMOVE, true},    {6, STEP_WRITE, true},      {4, STEP_READ, false},          {10, STEP_TICK, true},
+        {3, STEP_DOWN, true},       {2, STEP_SYNC, false},      {2, STEP_CHECKPOINT, false},    {8, STEP_KILL, false},
+        {8, STEP_POWER_CUT, false}, {6, STEP_WRITE, false},     {2, STEP_OTHER_RELEASE, false},
     };
     const struct choice *choice = world_pick_row(&search->random, choices);
-    bool is_crash = choice->action == STEP_KILL || choice->action == STEP_POWER_CUT;
+    bool is_crash = choice->action == STEP_KILL || choice->action == STEP_POWER_CUT || choice->action == STEP_OTHER_RELEASE;
     struct step step = {.action = choice->action, .member = (uint8_t)focus};
 
     if (choice->is_for_leader)
@@ -390,10 +429,9 @@ static void run_schedule(struct search *search)
         struct step *step = &schedule->steps[schedule->count++];
         *step = draw_step(search, &run->cores, focus);
         schedule_run_step(run, step);
-        for (unsigned k = 0; k < run->cores.count; k++) {
-            note_situation(search, &run->cores.members[k], ASPECT_TERMS);
-            note_situation(search, &run->cores.members[k], ASPECT_CHANGES);
-        }
+        for (unsigned k = 0; k < run->cores.count; k++)
+            for (enum aspect aspect = 0; aspect < ASPECTS; aspect++)
+                note_situation(search, &run->cores.members[k], aspect);
     }
     if (start)
         start->visits++;
