@@ -33,6 +33,7 @@ libnode_a_SOURCES = \
 	raftd/node/disk/fitness.c \
 	raftd/node/disk/force_new_cluster.c \
 	raftd/node/disk/heal.c \
+	raftd/node/disk/offers.c \
 	raftd/node/disk/restore.c \
 	raftd/node/disk/space.c \
 	raftd/node/disk/stall.c \
@@ -54,7 +55,7 @@ libnode_a_SOURCES = \
 if HAVE_CMOCKA
 node_tests = test_live_size test_alone test_clocks test_compare test_fitness test_space_pressure test_kept_hashes test_lease_expiry test_cluster_version \
 	test_membership test_move test_node test_node_leader test_lost_writes test_read_ahead test_retention test_snapshot test_snapshot_trust \
-	test_rollback test_unreadable test_write_gate
+	test_direct_commits test_rollback test_unreadable test_write_gate
 check_PROGRAMS += $(node_tests)
 TESTS += $(node_tests)
 one_node = tests/unit/one_node.c tests/unit/one_node.h tests/unit/check.h tests/unit/memory_disk.c tests/unit/memory_disk.h
@@ -66,6 +67,8 @@ test_clocks_SOURCES = tests/unit/node/test_clocks.c $(node_cluster)
 test_clocks_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_compare_SOURCES = tests/unit/test_compare.c $(one_node)
 test_compare_LDADD = $(node_libs) $(CMOCKA_LIBS)
+test_direct_commits_SOURCES = tests/unit/node/test_direct_commits.c $(node_cluster)
+test_direct_commits_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_fitness_SOURCES = tests/unit/test_fitness.c $(node_cluster)
 test_fitness_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_live_size_SOURCES = tests/unit/node/test_live_size.c $(node_cluster)

@@ -261,6 +261,7 @@ int64_t node_tick(struct node *n, int64_t now_ns)
         ahead_on_tick(n);
         advance_on_tick(n);
         fitness_on_tick(n);
+        offers_on_tick(n);
         raft_tick(n->raft);
         requests_on_heartbeat(n);
         n->next_tick_ns += n->options.tick_ns;

@@ -18,7 +18,6 @@
 #include "tests/unit/temp_dir.h"
 
 #define TICK_NS (10 * NS_PER_MS)
-#define STEP_NS (2 * NS_PER_MS)
 #define ELECTION_TICKS 10
 #define DELIVERIES 20 /* a step */
 #define PUBLISH_TRIES 20
@@ -180,6 +179,7 @@ void node_cluster_start(struct node_cluster *c, unsigned number)
                               .member_id = number + 1,
                               .segment_bytes = 16384,
                               .synchronous = true,
+                              .stepped = m->sync_steps != 0,
                               .wake_fn = on_nothing,
                               .fail_fn = on_fail};
     struct node_options o = {.cluster_id = 1,
@@ -385,6 +385,8 @@ void node_cluster_step(struct node_cluster *c)
             if (rng_below(&c->rng, 3))
                 run_job(m);
         assert_true(node_tick(m->node, c->now_ns) > c->now_ns); /* a timer that is due again at once stops the loop */
+        if (m->sync_steps && c->now_ns / STEP_NS % m->sync_steps == 0 && wal_step(m->wal))
+            node_on_wal(m->node);
         node_run(m->node);
     }
 }

@@ -9,11 +9,13 @@
 
 #include <stdbool.h>
 
+#include "common/clock.h"
 #include "common/rng.h"
 #include "raft/snapshot.h"
 #include "raftd/node/node.h"
 
 #define NODES 3
+#define STEP_NS (2 * NS_PER_MS)
 #define WALL_NS 1000000000000000000 /* what a right wall clock says when now_ns is 0 */
 #define JOBS_MAX 64
 #define POOL_MAX 4096
@@ -41,6 +43,7 @@ struct member_node {
     struct work work[JOBS_MAX];
     unsigned work_count;
     bool no_jobs; /* the storage thread hangs */
+    unsigned sync_steps; /* its log is written in one of so many steps; 0 at its start: at once */
     bool keeps_no_voters;  /* what is told of voters is not on disk: node_voters_kept is the test's to call */
     unsigned told_voters;  /* the last number; 0: none yet */
     int64_t ahead_ns;      /* its wall clock */

@@ -84,7 +84,7 @@ void advance_await_renewal(struct node *n)
 /* Returns whether the log has hung for longer than a slow sync, so that a holder may not get as far as sending a keep-alive. */
 static bool are_holders_blocked(const struct node *n, const struct raft_status *st)
 {
-    bool blocks_reads = st->applied < st->hard.commit || n->advance->awaits_expiry;
+    bool blocks_reads = st->applied < st->hard.commit || st->applied < st->offer || n->advance->awaits_expiry;
     bool blocks_logins = auth_is_on(&n->state.auth);
 
     if (standstill_ticks(&n->advance->renewal, st->applied) < HUNG_ELECTIONS * n->options.election_ticks)

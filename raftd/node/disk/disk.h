@@ -6,6 +6,7 @@
  *   - storage.c: messages that wait for the log, checkpoints, and log truncation
  *   - space.c: admission of writes when space is short
  *   - stall.c: detection of a stalled disk
+ *   - offers.c: when a follower may commit before its leader
  *   - heal.c: repair of unreadable records
  */
 #ifndef RAFTD_NODE_DISK_DISK_H
@@ -27,6 +28,7 @@ struct stored_batch {
     uint64_t ticket;
     uint64_t batch; /* the core's number */
     size_t bytes;   /* of its entries */
+    int64_t start_ns;
 };
 
 struct node_log {
@@ -38,6 +40,7 @@ struct node_log {
     struct stored_batch *batches; /* a ring: batches_from..batches_to */
     size_t batches_from, batches_to, batches_cap;
     size_t unstored_bytes;     /* in batches that are not durable yet */
+    int64_t sync_ns;           /* how long the last batch took to become durable */
     raft_index released_index; /* the log is truncated up to this index */
     bool is_rolled;            /* storage_roll_log has started a new file, and the older ones have not been released yet */
     raft_index retired_index;  /* storage_retire_log waits for a checkpoint of this entry; or 0 */
@@ -168,6 +171,13 @@ bool stall_is_log_full(const struct node *n);
 /* Tells Raft whether this member may lead and vote. */
 void fitness_set(struct node *n);
 void fitness_on_tick(struct node *n);
+
+/* ---- offers.c ---- */
+
+/* Returns whether a follower may commit the entry before the leader does. */
+bool offers_cover(const struct raft_entry *e);
+/* Tells Raft whether this member stores entries promptly. */
+void offers_on_tick(struct node *n);
 
 /* ---- force_new_cluster.c ---- */
 

@@ -97,6 +97,7 @@ static struct raft_options core_options(struct node *n, const struct mvcc_checkp
         .judge_conf_arg = n,
         .link_fn = n->options.link_fn,
         .link_arg = n->options.arg,
+        .may_offer_fn = offers_cover,
         .step_down_on_removal = true,
         .election_ticks = n->options.election_ticks,
         .heartbeat_ticks = 1,

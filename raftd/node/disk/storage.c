@@ -62,7 +62,7 @@ void storage_append(struct node *n, const struct raft_ready *rd)
     l->last_ticket = ticket;
     l->batches = queue_room(l->batches, &l->batches_from, &l->batches_to, &l->batches_cap, sizeof *l->batches);
     b = &l->batches[l->batches_to++];
-    *b = (struct stored_batch){.ticket = ticket, .batch = rd->batch};
+    *b = (struct stored_batch){.ticket = ticket, .batch = rd->batch, .start_ns = node_clock(n)};
     for (size_t i = 0; i < rd->entry_count; i++)
         b->bytes += rd->entries[i]->len + RAFT_ENTRY_OVERHEAD_BYTES;
     l->unstored_bytes += b->bytes;
@@ -103,6 +103,7 @@ uint64_t storage_report_durable(struct node *n)
     while (l->batches_from < l->batches_to && l->batches[l->batches_from].ticket <= durable) {
         const struct stored_batch *b = &l->batches[l->batches_from++];
         l->unstored_bytes -= b->bytes;
+        l->sync_ns = node_clock(n) - b->start_ns;
         raft_stored(n->raft, b->batch);
     }
     return durable;

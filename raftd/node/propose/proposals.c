@@ -2,6 +2,8 @@
 /* Writes and linearizable reads, from admission to Raft. */
 #include "raftd/node/propose/proposals.h"
 
+#include <sys/param.h>
+
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
@@ -293,6 +295,15 @@ static void await_index(struct requests *q, struct node_request *r, raft_index i
         TAILQ_INSERT_HEAD(&q->reached, r, link);
 }
 
+/* A keep-alive depends on no offered write, so it waits only for what this leader has committed. */
+static raft_index renewal_index(const struct node *n, raft_index read_index)
+{
+    struct raft_status st;
+
+    raft_get_status(n->raft, &st);
+    return MIN(read_index, st.hard.commit);
+}
+
 /* A response serves the reads that began before its request was sent, even after a retry: a round trip may exceed READ_RETRY_NS. */
 void requests_on_read_state(struct node *n, const struct raft_read_state *state)
 {
@@ -308,6 +319,6 @@ void requests_on_read_state(struct node *n, const struct raft_read_state *state)
             ahead_on_proof(n, n->last_status.leader);
         if (state->index < r->index || ahead_is_stopping(n))
             return;
-        await_index(q, r, r->skips_expiries ? state->index : lessor_read_index(n, state->index));
+        await_index(q, r, r->skips_expiries ? renewal_index(n, state->index) : lessor_read_index(n, state->index));
     }
 }
