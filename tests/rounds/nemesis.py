@@ -87,8 +87,9 @@ class Row:
 class Rounds:
     """A cluster on hosts of its own with a mount of every member, and what happened to it so far."""
 
-    def __init__(self, program, raftd, raftfs, directory, seed):
+    def __init__(self, program, raftd, raftfs, directory, seed, size=MEMBERS):
         self.seed = seed
+        self._size = size
         self.rows = []
         self.operations = collections.Counter()  # (way, operation, result): how many
         self.keys = set()
@@ -101,10 +102,10 @@ class Rounds:
 
     def __enter__(self):
         with contextlib.ExitStack() as stack:
-            self._network = stack.enter_context(network.Network(MEMBERS + 1))
+            self._network = stack.enter_context(network.Network(self._size + 1))
             hosts, clock = self._network.hosts, self._clock
-            self.cluster = stack.enter_context(servers.Cluster(self._raftd, MEMBERS, self._directory, FLAGS, hosts=hosts, clock=clock))
-            self._spare = servers.Node(self._raftd, self._directory, "spare", FLAGS, host=hosts[MEMBERS], clock=clock)
+            self.cluster = stack.enter_context(servers.Cluster(self._raftd, self._size, self._directory, FLAGS, hosts=hosts, clock=clock))
+            self._spare = servers.Node(self._raftd, self._directory, "spare", FLAGS, host=hosts[self._size], clock=clock)
             stack.callback(self._spare.close)
             options = [f"timeout={MOUNT_TIMEOUT_SECONDS}"]
             with clock.slowed(10):  # the short timeout also applies to the start of a mount
@@ -229,7 +230,7 @@ class Rounds:
                 seen = {"client": "last", "op": "get", "key": key, "result": "ok", "found": key in held, "seen": value, "rev": rev}
                 file.write(json.dumps({**seen, "call": call, "return": back}) + "\n")
         judged = self._judge([*self.histories, last], "all rounds")
-        return f"{MEMBERS} members equal at revision {revision}: {len(pairs)} pairs, hash {hashes[0]}\n{judged}"
+        return f"{self._size} members equal at revision {revision}: {len(pairs)} pairs, hash {hashes[0]}\n{judged}"
 
 
 def stored(node, prefix):

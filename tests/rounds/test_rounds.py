@@ -4,6 +4,7 @@ writes go on soon after the leader is gone. RAFTFS_ROUNDS=200 for earnest, RAFTF
 these alone."""
 
 import os
+import random
 import sys
 
 import faults
@@ -17,6 +18,10 @@ FAULTS_ASKED = [name for name in os.environ.get("RAFTFS_FAULTS", "").split(",") 
 # One of each kind; the quick tier leaves out those that are most like another.
 SHORT = ["kill leader", "pause leader", "deafen leader", "kill all", "star", "replace leader"]
 SHORT += tiers.size([], ["isolate leader and one", "bridge", "terminate leader"])
+# Those that leave three members a quorum, or restart them all.
+OF_THREE = [f"{act} {victim}" for act in ("kill", "terminate", "pause", "isolate", "deafen", "silence") for victim in ("leader", "a follower")]
+OF_THREE += ["kill all", "terminate all", "replace leader", "replace a follower"]
+SHORT_OF_THREE = ["kill leader", "deafen leader", "kill all"]
 
 
 def say(text):
@@ -68,6 +73,15 @@ def test_rounds(program, raftd, raftfs, cuttable, tmp_path):
         kept = say_failovers(rounds.rows)
         # A loaded machine steals time from elections; the promise itself is checked when it was asked for.
         assert kept or not ROUNDS_ASKED, "writes work again later than promised"
+
+
+def test_rounds_of_three(program, raftd, raftfs, cuttable, tmp_path):
+    """Five voters make neither direct reads nor direct commits."""
+    with Rounds(program, raftd, raftfs, tmp_path, SEED, size=3) as rounds:
+        for name in random.Random(SEED).choices(OF_THREE, k=ROUNDS_ASKED) or SHORT_OF_THREE:
+            rounds.run(faults.named(name))
+        say(rounds.finish())
+        say_failovers(rounds.rows)
 
 
 def test_stale_reads_are_noticed(program, raftd, raftfs, cuttable, tmp_path):
