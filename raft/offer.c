@@ -46,13 +46,14 @@ static bool is_log_ready(const struct raft *r)
     return r->offerable.first <= r->log.applied + 1;
 }
 
-static bool is_quorum_with_any_voter(const struct raft *r)
+/* Two voters would be a quorum too, but one stalled disk would then block all reads. */
+static bool is_one_of_three_voters(const struct raft *r)
 {
     if (raft_conf_is_joint(&r->conf) && !PLANTED(offer_joint))
         return false;
     if (!raft_conf_is_voter(&r->conf, r->options.id) && !PLANTED(offer_by_learner))
         return false;
-    return raft_quorum_of(r->conf.voter_count) == 2 || PLANTED(offer_minority);
+    return r->conf.voter_count == 3 || PLANTED(offer_minority);
 }
 
 /* Returns whether the member has been sent the whole log, and will probably store it at once. Safety does not depend on that. */
@@ -67,7 +68,7 @@ static bool is_prompt(const struct raft *r, raft_id id)
 
 bool raft_can_offer(const struct raft *r, raft_id to)
 {
-    if (!is_log_ready(r) || !is_quorum_with_any_voter(r))
+    if (!is_log_ready(r) || !is_one_of_three_voters(r))
         return false;
     if (!raft_conf_is_voter(&r->conf, to) && !PLANTED(offer_to_learner))
         return false;
