@@ -176,7 +176,7 @@ void fitness_on_tick(struct node *n);
 
 /* Returns whether a follower may commit the entry before the leader does. */
 bool offers_cover(const struct raft_entry *e);
-/* Tells Raft whether this member stores entries promptly. */
+/* Tells Raft whether this member wants offers. */
 void offers_on_tick(struct node *n);
 
 /* ---- force_new_cluster.c ---- */

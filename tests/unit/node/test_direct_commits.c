@@ -113,13 +113,12 @@ static void set_follower_syncs(unsigned steps)
     c.nodes[writer].sync_steps = c.nodes[other].sync_steps = steps;
 }
 
-static int setup(void **state)
+static void start_cluster(unsigned level)
 {
-    (void)state;
     node_cluster_init(&c, 1);
     for (unsigned i = 0; i < NODES; i++)
         c.nodes[i].sync_steps = FAST_SYNC_STEPS;
-    node_cluster_upgrade(&c, LEVEL_NOW);
+    node_cluster_upgrade(&c, level);
     c.in_order = true;
     c.trip_steps = CROSSING_STEPS;
     settle();
@@ -128,6 +127,12 @@ static int setup(void **state)
     leader = node_cluster_elect(&c);
     writer = (leader + 1) % NODES;
     other = (leader + 2) % NODES;
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    start_cluster(LEVEL_NOW);
     return 0;
 }
 
@@ -153,6 +158,35 @@ static void large_puts_and_other_commands_take_two_round_trips(void **state)
     assert_int_equal(put(writer, LARGE_BYTES), 4);
     settle();
     assert_int_equal(grant(writer), 4);
+}
+
+static void set_index_limit(uint64_t bytes)
+{
+    for (unsigned i = 0; i < NODES; i++)
+        c.nodes[i].node->options.index_bytes_max = bytes;
+    settle();
+}
+
+/* The leader would limit its own writes by an index that lacks the follower's deletes. */
+static void offers_end_when_the_index_is_half_full(void **state)
+{
+    uint64_t used;
+
+    (void)state;
+    assert_int_equal(put(writer, 1), 2);
+    used = node_index_bytes(c.nodes[writer].node);
+    set_index_limit(used * 3 / 2);
+    assert_int_equal(put(writer, 1), 4);
+    set_index_limit(used * 10);
+    assert_int_equal(put(writer, 1), 2);
+}
+
+static void there_are_no_offers_while_proposers_preview_writes(void **state)
+{
+    (void)state;
+    start_cluster(LEVEL_0_5);
+    assert_int_equal(c.nodes[writer].node->state.members.level, LEVEL_0_5);
+    assert_int_equal(put(writer, 1), 4);
 }
 
 static void reads_beside_an_offer_take_one_round_trip(void **state)
@@ -240,6 +274,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_put_takes_one_round_trip_from_every_member, setup, teardown),
         cmocka_unit_test_setup_teardown(large_puts_and_other_commands_take_two_round_trips, setup, teardown),
+        cmocka_unit_test_setup_teardown(offers_end_when_the_index_is_half_full, setup, teardown),
+        cmocka_unit_test_teardown(there_are_no_offers_while_proposers_preview_writes, teardown),
         cmocka_unit_test_setup_teardown(reads_beside_an_offer_take_one_round_trip, setup, teardown),
         cmocka_unit_test_setup_teardown(reads_do_not_wait_for_slow_followers, setup, teardown),
         cmocka_unit_test_setup_teardown(reads_go_on_if_both_followers_stall_on_a_write_through_the_leader, setup, teardown),
