@@ -68,6 +68,7 @@ static const struct api_method rows[] = {
     {.path = "/etcdserverpb.Lease/LeaseRevoke", .may = api_may_revoke_lease, .handle = api_lease_revoke, .flags = METHOD_PRIORITY},
     {.path = "/etcdserverpb.Lease/LeaseKeepAlive",
      .may = api_may_renew_lease,
+     .refuse = api_lease_refuse_keep_alive,
      .handle = api_lease_keep_alive,
      .flags = METHOD_STREAMS | METHOD_PRIORITY | METHOD_UNLIMITED,
      .end = api_lease_end_stream,

@@ -390,6 +390,8 @@ void node_get_raft_status(const struct node *n, struct raft_status *ret_status);
 enum status node_get_progress(const struct node *n, uint64_t member_id, struct raft_progress *ret_progress) MUST_CHECK;
 /* Returns whether there is a leader, and it has been unable to commit for several election timeouts. */
 bool node_is_commit_stuck(const struct node *n);
+/* Returns whether this member leads, and has yet to apply a write that a follower may have acknowledged to its client. */
+bool node_lags_behind_offer(const struct node *n);
 /* Returns whether this member has stopped applying committed entries, or its proposals do not reach the leader. */
 bool node_is_stuck(const struct node *n);
 /* The background work that is pending, and counters since the start. */

@@ -45,7 +45,7 @@ struct api_method {
     unsigned flags;
     /* Required if the request can have inner messages. Their parts are counted before it is decoded (proto/nesting.h). */
     const ProtobufCMessageDescriptor *nested_request;
-    /* Reports a denial as a response on the stream. NULL: the call fails. */
+    /* Handles the denial of a message on a stream. NULL: the call fails. */
     void (*refuse)(struct api *a, struct grpc_call *call, struct slice message, enum status st);
     /* Ends a stream that has call data, because a later message was rejected. */
     void (*end)(struct grpc_call *call, enum status st);

@@ -291,6 +291,8 @@ void api_lease_leases(struct api *a, struct grpc_call *call, struct slice messag
 
 /* ---- KeepAlive ---- */
 
+enum { KEEP_ALIVE_ID = 1 };
+
 struct renewal {
     TAILQ_ENTRY(renewal) link;
     struct keep_alive_stream *stream;
@@ -351,7 +353,7 @@ static void on_renewed(void *arg, enum status st, struct slice answer)
         end_stream(s, st);
 }
 
-void api_lease_keep_alive(struct api *a, struct grpc_call *call, struct slice message)
+static void start_renewal(struct api *a, struct grpc_call *call, struct slice message, enum lease_question question, node_done_fn done_fn)
 {
     struct keep_alive_stream *s = grpc_call_data(call);
     const Etcdserverpb__LeaseKeepAliveRequest *request;
@@ -371,13 +373,53 @@ void api_lease_keep_alive(struct api *a, struct grpc_call *call, struct slice me
     r->lease = request ? request->id : 0;
     arena_reset(&a->arena);
     if (st == ST_OK)
-        st = request_from_leader(a, call, LEASE_RENEW, r->lease, INT64_MAX, on_renewed, r, &r->request, &r->client);
+        st = request_from_leader(a, call, question, r->lease, INT64_MAX, done_fn, r, &r->request, &r->client);
     if (st == ST_OK) {
         TAILQ_INSERT_TAIL(&s->pending, r, link);
     } else {
         renewal_free(r);
         end_stream(s, st);
     }
+}
+
+void api_lease_keep_alive(struct api *a, struct grpc_call *call, struct slice message)
+{
+    start_renewal(a, call, message, LEASE_RENEW, on_renewed);
+}
+
+static void on_caught_up(void *arg, enum status st, struct slice answer)
+{
+    struct renewal *r = arg;
+    struct keep_alive_stream *s = r->stream;
+    CLEANUP(buf_fini) struct buf message = {0};
+    bool is_local;
+
+    (void)answer;
+    wire_int(&message, KEEP_ALIVE_ID, r->lease);
+    TAILQ_REMOVE(&s->pending, r, link);
+    renewal_free(r);
+    if (st == ST_OK)
+        st = api_identify_caller(s->api, s->call, false);
+    if (st == ST_OK)
+        st = api_authorize(s->api, s->call, buf_slice(&message), false, &is_local);
+    if (st == ST_OK)
+        api_lease_keep_alive(s->api, s->call, buf_slice(&message));
+    else
+        end_stream(s, st);
+}
+
+/*
+ * An offered write may have deleted the key that denies this keep-alive. A request for the remaining TTL waits for that write, renews
+ * nothing, and counts against the client's share.
+ */
+void api_lease_refuse_keep_alive(struct api *a, struct grpc_call *call, struct slice message, enum status st)
+{
+    if (st == ST_PERMISSION_DENIED && node_lags_behind_offer(a->node))
+        start_renewal(a, call, message, LEASE_TIME_TO_LIVE, on_caught_up);
+    else if (grpc_call_data(call))
+        end_stream(grpc_call_data(call), st);
+    else
+        api_fail(call, st);
 }
 
 void api_lease_end_stream(struct grpc_call *call, enum status st)

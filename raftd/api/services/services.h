@@ -12,6 +12,7 @@ api_handler api_tree_digests;
 /* lease.c */
 api_handler api_lease_grant, api_lease_revoke, api_lease_time_to_live, api_lease_leases, api_lease_keep_alive;
 api_call_event api_lease_on_half_close, api_lease_on_cancel;
+void api_lease_refuse_keep_alive(struct api *a, struct grpc_call *call, struct slice message, enum status st);
 void api_lease_end_stream(struct grpc_call *call, enum status st);
 
 /* auth.c, authenticate.c */

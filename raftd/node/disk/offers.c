@@ -41,3 +41,11 @@ void offers_on_tick(struct node *n)
 
     raft_set_wants_offers(n->raft, is_disk_prompt(n) && !may_drop_entries && !proposers_depend_on_keys(n));
 }
+
+bool node_lags_behind_offer(const struct node *n)
+{
+    struct raft_status st;
+
+    raft_get_status(n->raft, &st);
+    return st.role == RAFT_LEADER && st.applied < st.offer;
+}

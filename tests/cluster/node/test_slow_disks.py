@@ -1,52 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
 """Slow disks on several members at once: the cluster elects a leader, keeps it, and expires only the leases that are not renewed."""
 
-import os
-import pathlib
-
 import h2c
 import kv
-import preload
 import pytest
-import servers
 import tiers
 from auth.logins import enable_auth, log_in
 from conftest import terms
 from node.leasing import TTL, grant, put
-from pacing import TICK_SECONDS, paced
+from node.slow_disks import HUNG_SECONDS, set_sync_time, ticks, with_slow_disks
 from rpcs import KEEP_ALIVE
 from waiting import wait_until
 from writers import Writers
 
-HUNG_SECONDS = 3600
 RENEWED_TTL = 3  # the field of LeaseKeepAliveResponse
 
 
 @pytest.fixture
 def cluster(raftd, tmp_path):
-    environment = preload.environment(pathlib.Path(__file__).with_name("slow_syncs.c"), tmp_path)
-    cluster = servers.Cluster(raftd, 3, tmp_path)
-    for node in cluster:
-        path = tmp_path / f"{node.name}.delay"
-        path.touch()
-        node.environment = environment | {"SYNC_DELAY_FILE": str(path)}
-    with paced(cluster):
-        servers.wait_version_raised(cluster, servers.LEVEL)
-        cluster.wait_idle()
-        cluster.pacer.stalled = set(cluster)
+    with with_slow_disks(raftd, tmp_path) as cluster:
         yield cluster
-
-
-def set_sync_time(nodes, seconds):
-    for node in nodes:
-        os.truncate(node.environment["SYNC_DELAY_FILE"], round(seconds * 1000))
-
-
-def ticks(cluster, seconds):
-    """Yields after each tick of a held clock."""
-    for _ in range(round(seconds / TICK_SECONDS)):
-        wait_until("a tick", cluster.pacer.tick)
-        yield
 
 
 @pytest.mark.parametrize("seconds", tiers.variants([0.4, 2], [0.4]))
