@@ -20,6 +20,7 @@
 #define LEASE_ID 7u
 #define LEASE_TTL_S 60u
 #define LARGE_BYTES 10000u
+#define SILENT_CROSSINGS 4u /* too few for the leader to stop streaming to the member */
 
 static struct node_cluster c; /* too large for the stack */
 static unsigned leader, writer, other;
@@ -218,6 +219,20 @@ static void reads_do_not_wait_for_slow_followers(void **state)
     assert_int_equal(put(writer, 1), 2);
 }
 
+/* The leader makes no offer although the living follower was prompt until now. */
+static void reads_do_not_wait_for_a_slow_follower_if_the_other_is_dead(void **state)
+{
+    (void)state;
+    c.cut[other] = true;
+    for (unsigned i = 0; i < SILENT_CROSSINGS; i++)
+        cross();
+    c.nodes[writer].sync_steps = HUNG;
+    start_put(writer, 1);
+    cross();
+    assert_int_equal(read_through(leader), 2);
+    assert_int_equal(read_through(writer), 2);
+}
+
 static void reads_go_on_if_both_followers_stall_on_a_write_through_the_leader(void **state)
 {
     (void)state;
@@ -238,6 +253,23 @@ static void a_follower_with_a_stalled_disk_ends_the_offers(void **state)
     set_follower_syncs(HUNG);
     assert_int_equal(put(writer, 1), NEVER);
     assert_int_equal(read_through(leader), 2);
+}
+
+static void a_lease_is_kept_if_one_follower_freezes_and_the_other_stalls(void **state)
+{
+    (void)state;
+    assert_true(grant(leader) < NEVER);
+    assert_true(keep_alive(leader) < NEVER);
+    settle();
+    c.cut[other] = true;
+    c.nodes[writer].sync_steps = HUNG;
+    start_put(leader, 1);
+    for (unsigned i = 0; i < NEVER; i++) {
+        assert_int_equal(keep_alive(leader), 2);
+        assert_int_equal(keep_alive(writer), 4);
+        assert_int_equal(read_through(writer), 2);
+    }
+    assert_int_equal(write_status, PENDING);
 }
 
 static void keep_alives_do_not_wait_for_an_offer(void **state)
@@ -278,8 +310,10 @@ int main(void)
         cmocka_unit_test_teardown(there_are_no_offers_while_proposers_preview_writes, teardown),
         cmocka_unit_test_setup_teardown(reads_beside_an_offer_take_one_round_trip, setup, teardown),
         cmocka_unit_test_setup_teardown(reads_do_not_wait_for_slow_followers, setup, teardown),
+        cmocka_unit_test_setup_teardown(reads_do_not_wait_for_a_slow_follower_if_the_other_is_dead, setup, teardown),
         cmocka_unit_test_setup_teardown(reads_go_on_if_both_followers_stall_on_a_write_through_the_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(a_follower_with_a_stalled_disk_ends_the_offers, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_lease_is_kept_if_one_follower_freezes_and_the_other_stalls, setup, teardown),
         cmocka_unit_test_setup_teardown(keep_alives_do_not_wait_for_an_offer, setup, teardown),
         cmocka_unit_test_setup_teardown(the_lease_clock_stands_while_an_offer_blocks_reads, setup, teardown),
     };
