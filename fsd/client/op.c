@@ -66,12 +66,13 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     return op;
 }
 
-void op_end_turn(struct op *op, struct name_lock *l)
+static void op_end_turn(struct op *op, struct name_lock *l)
 {
     struct fs *fs = op->fs;
     struct op *next = TAILQ_FIRST(&l->waiters);
 
     INVARIANT(l->owner == op);
+    name_lock_narrow(l);
     if (!next) {
         name_lock_free(&fs->ops->names, l);
         return;

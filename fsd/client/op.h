@@ -202,13 +202,14 @@ void op_set_ino(struct op *op, struct ino *i);
 void op_set_parent(struct op *op, struct ino *i);
 void op_set_directory(struct op *op, struct ino *i); /* accepts NULL */
 void op_set_file(struct op *op, struct file *f);
-/* Calls go(op) once no other op works on the key. The turn ends with the op. At most two keys, always in the same order. */
+/*
+ * Calls go(op) once no other op works on the key. The turn ends with the op. At most two keys, always in the same order. After a wait for
+ * the rename of a directory above the key, op has the turn of that directory instead, and the key may be outdated.
+ */
 void op_take_turn(struct op *op, struct slice key, op_go_fn go);
 /* Takes the turn on the key of op->file, or else of op->ino, and follows that through a rename. A removed file needs no turn. */
 void op_take_file_turn(struct op *op, op_go_fn go);
 void op_drop_turns(struct op *op);
-/* Ends a turn that was taken with name_lock_new(). */
-void op_end_turn(struct op *op, struct name_lock *l);
 /* Returns the op that has the turn on the key, or NULL. */
 struct op *op_with_turn(const struct fs *fs, struct slice key);
 /* Returns true if the watch has not reached rev, and then calls go(op) when it advances. */

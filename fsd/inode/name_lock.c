@@ -7,13 +7,37 @@
 #include "common/invariant.h"
 #include "common/mem.h"
 
+static bool is_above(const struct name_lock *l, struct slice key)
+{
+    return key.len > l->key_len && key.data[l->key_len] == '/' && slice_has_prefix(key, name_lock_key(l));
+}
+
 struct name_lock *name_lock_find(const struct name_locks *all, struct slice key)
 {
     const void *bytes = key.len ? (const void *)key.data : ""; /* memcmp(3) takes no NULL, whatever the length */
     struct name_lock *l;
 
     HASH_FIND(hh, all->by_key, bytes, key.len, l);
-    return l;
+    if (l)
+        return l;
+    LIST_FOREACH (l, &all->trees, tree)
+        if (is_above(l, key))
+            return l;
+    return NULL;
+}
+
+void name_lock_widen(struct name_locks *all, struct name_lock *l)
+{
+    if (!l->covers_tree)
+        LIST_INSERT_HEAD(&all->trees, l, tree);
+    l->covers_tree = true;
+}
+
+void name_lock_narrow(struct name_lock *l)
+{
+    if (l->covers_tree)
+        LIST_REMOVE(l, tree);
+    l->covers_tree = false;
 }
 
 struct name_lock *name_lock_new(struct name_locks *all, struct slice key, struct op *owner)

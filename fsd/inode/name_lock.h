@@ -2,6 +2,8 @@
 /*
  * The locks under which the ops of one mount take turns on a key: to commit its file, or to create, remove or rename its name. A lock
  * belongs to the key, whichever file has that, and exists only while an op owns it. fsd/client/op.h takes and passes them. Pure.
+ *
+ * While a directory is being renamed, the lock of its name also covers all keys below it.
  */
 #ifndef FSD_INODE_NAME_LOCK_H
 #define FSD_INODE_NAME_LOCK_H
@@ -19,18 +21,24 @@ struct name_lock {
     struct op *owner;
     struct op_list waiters;
     UT_hash_handle hh;
+    bool covers_tree;           /* it also covers the keys below its own */
+    LIST_ENTRY(name_lock) tree; /* if so: in name_locks.trees */
     size_t key_len;
     uint8_t key[];
 };
 
 struct name_locks {
     struct name_lock *by_key;
+    LIST_HEAD(, name_lock) trees;
 };
 
-/* Returns NULL if no op owns the key. */
+/* Returns the lock of the key, or else one that covers it, or NULL. */
 struct name_lock *name_lock_find(const struct name_locks *all, struct slice key);
 /* Locks a key that no op owns. */
 struct name_lock *name_lock_new(struct name_locks *all, struct slice key, struct op *owner);
+/* Lets the lock cover the keys below its own, until name_lock_narrow(). */
+void name_lock_widen(struct name_locks *all, struct name_lock *l);
+void name_lock_narrow(struct name_lock *l);
 /* Unlocks a key for which no op waits. */
 void name_lock_free(struct name_locks *all, struct name_lock *l);
 

@@ -323,8 +323,13 @@ static void remove_dir(struct op *op)
         begin(op);
 }
 
+static void remove_dir_in_turn(struct op *op)
+{
+    op_take_name(op, remove_dir);
+}
+
 void tree_rmdir(struct op *op, const char *name)
 {
     op_removes(op, &(struct removal){.what = A_DIRECTORY});
-    op_resolve(op, op->parent, name, remove_dir);
+    op_resolve(op, op->parent, name, remove_dir_in_turn);
 }

@@ -15,6 +15,7 @@
 #include "fsd/client/conflict.h"
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_reads.h"
+#include "fsd/tree/child_keys.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/rename.h"
 #include "fsd/tree/resolve.h"
@@ -301,10 +302,23 @@ static void move_file_key(struct op *op, const struct names_read *n)
 
 /* ---- what stands at both names ---- */
 
+static void take_turns(struct op *op);
+
+/* Nothing has moved, so the calls in the directory go first. They must not wait through the pauses between attempts. */
+static void yield_tree(struct op *op)
+{
+    release_watch(op);
+    op_drop_turns(op);
+    if (!conflict_pauses(op, take_turns))
+        take_turns(op);
+}
+
 void rename_again(struct op *op)
 {
     if (op->attempts++ >= ATTEMPTS_MAX || conflict_is_hopeless(op))
         op_fail(op, EAGAIN);
+    else if (name_lock_find(&op->fs->ops->names, buf_slice(&op->key))->covers_tree)
+        yield_tree(op);
     else if (conflict_pauses(op, rename_read))
         release_watch(op);
     else
@@ -503,11 +517,35 @@ static void begin(struct op *op)
         rename_read(op);
 }
 
+/* Returns true if the op lacks the turn of its current keys, because it has waited for the rename of a directory. It then starts again. */
+static bool retakes_turns(struct op *op, struct slice key)
+{
+    struct rename *m = rename_of(op);
+    bool has_turn = op_with_turn(op->fs, key) == op;
+    bool has_moved = child_keys_follow(ino_key(op->directory), buf_slice(&m->to_name), &m->to, &m->to_end);
+
+    has_moved |= op_follow_parent(op);
+    if (has_turn && !has_moved)
+        return false;
+    op_drop_turns(op);
+    take_turns(op);
+    return true;
+}
+
+static void on_second_turn(struct op *op)
+{
+    struct rename *m = rename_of(op);
+
+    if (!retakes_turns(op, buf_slice(m->from_first ? &m->to : &op->key)))
+        begin(op);
+}
+
 static void take_second(struct op *op)
 {
     struct rename *m = rename_of(op);
 
-    op_take_turn(op, buf_slice(m->from_first ? &m->to : &op->key), begin);
+    if (!retakes_turns(op, buf_slice(m->from_first ? &op->key : &m->to)))
+        op_take_turn(op, buf_slice(m->from_first ? &m->to : &op->key), on_second_turn);
 }
 
 /* In the order of the keys, so that two renames never wait for each other. */
@@ -535,8 +573,10 @@ static void on_target_there(struct op *op)
 {
     struct rename *m = rename_of(op);
 
+    op_follow_parent(op);
     buf_append_slice(&m->to, buf_slice(&op->key));
     buf_append_slice(&m->to_end, buf_slice(&op->end));
+    buf_append_slice(&m->to_name, buf_slice(&op->resolving.name));
     op_resolve(op, m->from_parent, m->from_name, on_source_resolved);
 }
 
@@ -553,6 +593,7 @@ static void rename_end(struct op *op)
     ino_release(&op->fs->table, m->from_parent);
     free(m->from_name);
     file_unref(&op->fs->table.files, m->to_file);
+    buf_fini(&m->to_name);
     buf_fini(&m->to);
     buf_fini(&m->to_end);
     buf_fini(&m->attributes);
@@ -561,7 +602,6 @@ static void rename_end(struct op *op)
     blob_unref(m->other);
     buf_fini(&m->created);
     buf_fini(&m->unchecked);
-    rename_drop_turns_below(op);
 }
 
 void fs_rename(fuse_req_t req, fuse_ino_t parent_id, const char *name, fuse_ino_t newparent_id, const char *newname, unsigned int flags)

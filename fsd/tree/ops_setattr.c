@@ -623,5 +623,5 @@ void setattr_commit(struct op *op, void (*done)(struct op *op, int error))
     else if (!ino_key(op->ino).len)
         done(op, EPERM); /* the empty prefix has no key for attributes */
     else
-        begin(op);
+        op_take_file_turn(op, begin);
 }

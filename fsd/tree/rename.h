@@ -15,6 +15,7 @@ struct rename {
     char *from_name;
     struct buf to, to_end;                   /* the key it gets; the prefix that has as a directory, empty for %value */
     struct file *to_file;                    /* counted; may be NULL, as op->file may */
+    struct buf to_name;                      /* the last component of `to` */
     bool from_first;                         /* turns are taken in the order of keys */
     struct blob *value, *other;              /* what is moved; in exchange for what */
     struct buf attributes, other_attributes; /* as they are kept from then on; empty: the defaults */
@@ -24,8 +25,6 @@ struct rename {
     struct buf created;                      /* rename_inodes.c */
     struct buf unchecked;                    /* rename_check.c */
     bool has_moved_stamps;                   /* a move request does, and a transaction does not */
-    struct name_lock **below;                /* the turns that it has taken on open files in a directory */
-    size_t below_count, below_cap;
     uint64_t received_bytes; /* the channel's counter when the request was sent; its events can precede its response */
     int64_t answered_ns;     /* when the wait for the offline cache began (rename_offline.c) */
 };
@@ -61,7 +60,6 @@ void rename_again(struct op *op);
 /* from, to: a key at each name or below it; to: NULL where nothing is there. */
 void rename_tree(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyValue *to);
 void rename_on_tree_moved(struct op *op, enum status st, struct slice answer);
-void rename_drop_turns_below(struct op *op);
 /* If all keys fit into one; else EXDEV, and mv(1) copies. */
 void rename_in_transaction(struct op *op);
 

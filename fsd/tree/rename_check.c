@@ -123,6 +123,7 @@ static void check_next(struct op *op)
 
     if (!reader_left(&suspects)) {
         rename_moved(op);
+        op_drop_turns(op); /* calls in the directory need not wait for the offline cache */
         rename_succeed(op);
         return;
     }

@@ -4,10 +4,9 @@
  * transaction (rename_txn.c).
  */
 #include <errno.h>
-#include <stdlib.h>
 
 #include "common/cleanup.h"
-#include "common/mem.h"
+#include "common/planted.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/rename.h"
@@ -44,31 +43,19 @@ static bool has_work_below(const struct op *op)
     return false;
 }
 
-/* Blocks writes to the directory's files until they have their new keys. Returns false if a write is in progress. */
+/* Blocks writes in the directory until its files have their new keys. Returns false if a write is in progress. */
 static bool lock_files_below(struct op *op)
 {
-    struct rename *m = rename_of(op);
-    struct file *f, *next;
+    struct name_locks *names = &op->fs->ops->names;
 
     if (has_work_below(op))
         return false;
-    HASH_ITER (by_key, op->fs->table.files.named, f, next) {
-        if (!is_below(op, file_key(f)) || op_with_turn(op->fs, file_key(f)))
-            continue;
-        m->below = mem_grow(m->below, &m->below_cap, m->below_count + 1, sizeof(struct name_lock *));
-        m->below[m->below_count++] = name_lock_new(&op->fs->ops->names, file_key(f), op);
-    }
+    if (PLANTED(exchange_overtakes_call))
+        return true;
+    name_lock_widen(names, name_lock_find(names, buf_slice(&op->key)));
+    if (rename_exchanges(op))
+        name_lock_widen(names, name_lock_find(names, buf_slice(&rename_of(op)->to)));
     return true;
-}
-
-void rename_drop_turns_below(struct op *op)
-{
-    struct rename *m = rename_of(op);
-
-    while (m->below_count)
-        op_end_turn(op, m->below[--m->below_count]);
-    free(m->below);
-    m->below = NULL;
 }
 
 /* ---- the move request ---- */

@@ -18,6 +18,8 @@ void op_resolve(struct op *op, struct ino *parent, const char *name, op_go_fn go
 void op_enter(struct op *op, op_go_fn go);
 /* Calls go when no other op is working on op->key. op->file is then the file that this mount writes there, or NULL. */
 void op_take_name(struct op *op, op_go_fn go);
+/* Updates op->key and op->end if this mount has renamed op->parent, and returns whether it has. */
+bool op_follow_parent(struct op *op);
 /* Returns whether the state of op->key and op->end at op->rev may be cached. */
 bool op_is_fresh(const struct op *op);
 /* How long the kernel may cache the name of i: fs_entry_timeout(), or 0 where each lookup is checked (fsd/fuse/view_guard.h). */

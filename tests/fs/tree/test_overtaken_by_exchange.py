@@ -1,30 +1,62 @@
 # SPDX-License-Identifier: Apache-2.0
 # ruff: noqa: F811
-"""A call inside a directory stays there, although this mount exchanges that directory while the call's request is on its way."""
+"""A call inside a directory stays there, although this mount renames or exchanges that directory during the call."""
 
 import concurrent.futures
 import contextlib
 import os
+import stat
+import threading
 
 import pytest
 from conftest import read, sh, wait_until, write
 from file_calls import exchange
-from late_events import other, proxy  # noqa: F401
+from late_events import opened, other, proxy  # noqa: F401
+from stalls import is_in_fuse_request
 
 
-def overtake(proxy, mount, call):
-    """Runs call(descriptor of d). The store gets its first request after the exchange of d and e."""
-    fd = os.open(mount.at("d"), os.O_RDONLY)
-    with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(2) as pool, contextlib.ExitStack() as held_call:
-        stack.callback(os.close, fd)
+def exchange_d(mount):
+    exchange(mount, "d", "e")
+
+
+def rename_d(mount):
+    os.rename(mount.at("d"), mount.at("z"))
+
+
+def stays_blocked(mount, thread_id):
+    """Returns whether the mount has read the thread's FUSE request, and has not replied."""
+
+    def switches():
+        return [line for line in read(f"/proc/self/task/{thread_id}/status").splitlines() if b"ctxt_switches" in line]
+
+    before = switches()
+    return is_in_fuse_request(thread_id) and mount.counters() and is_in_fuse_request(thread_id) and switches() == before
+
+
+def start(pool, mount, call, fd):
+    """Runs call(fd) in the pool's only thread, until it returns or waits."""
+    thread_id = pool.submit(threading.get_native_id).result()
+    calling = pool.submit(call, fd)
+    wait_until("the call returns or waits", lambda: calling.done() or stays_blocked(mount, thread_id))
+    return calling
+
+
+def one_thread():
+    return concurrent.futures.ThreadPoolExecutor(1)
+
+
+def overtake(proxy, mount, call, move=exchange_d):
+    """Runs call(descriptor of d) while the move's request is on its way. The store gets the call's requests after the move."""
+    with opened(mount.at("d")) as fd, one_thread() as mover, one_thread() as caller, contextlib.ExitStack() as held_call:
         with proxy.holding("Tree/Move"):
-            moving = pool.submit(exchange, mount, "d", "e")
+            moving = mover.submit(move, mount)
             wait_until("the move is held", lambda: proxy.calls[-1].endswith("Tree/Move"))
             held_call.enter_context(proxy.holding("KV/Txn"))
-            calling = pool.submit(call, fd)
-            wait_until("the call's request is held", lambda: proxy.calls[-1].endswith("KV/Txn"))
-        moving.result()
+            calling = start(caller, mount, call, fd)
+            proxy.calls.clear()
+        wait_until("the store has responded", lambda: moving.done() or any(path.endswith("KV/Txn") for path in proxy.calls))
         held_call.close()
+        moving.result()
         return calling.result()
 
 
@@ -62,3 +94,44 @@ def test_a_file_gets_no_content_of_the_other_directory(proxy, mount, other):
     assert "long" in os.listdir(mount.at("d"))
     overtake(proxy, mount, lambda fd: os.close(os.open("long", os.O_RDONLY, dir_fd=fd)))
     assert set(read(mount.at("e/long"))) == set(b"d")
+
+
+def append(fd):
+    with open(os.open("one", os.O_WRONLY | os.O_APPEND, dir_fd=fd), "wb") as file:
+        file.write(b"more\n")
+
+
+def test_an_append_takes_no_content_of_the_other_directory(proxy, mount, other):
+    sh("echo 3 >e/one", cwd=other.path)
+    mount.wait_idle()
+    read(mount.at("d/one"))
+    overtake(proxy, mount, append)
+    assert (read(other.linearizable("e/one")), read(other.linearizable("d/one"))) == (b"1\nmore\n", b"3\n")
+
+
+def test_the_removal_of_an_open_file_takes_no_file_of_the_other_directory(proxy, mount, other):
+    sh("echo 3 >e/one", cwd=other.path)
+    mount.wait_idle()
+    with open(mount.at("d/one"), "r+b"):
+        overtake(proxy, mount, lambda fd: os.unlink("one", dir_fd=fd))
+    assert sh("find d e -type f | sort", cwd=other.linearizable("")).stdout.split() == ["d/one", "d/two"]
+
+
+@pytest.mark.parametrize(("move", "new_name"), [(exchange_d, "e"), (rename_d, "z")], ids=["exchange", "rename"])
+@pytest.mark.parametrize(
+    ("call", "names"),
+    [
+        (lambda fd: os.rename("one", "new", src_dir_fd=fd, dst_dir_fd=fd), ["empty", "new"]),
+        (lambda fd: os.rmdir("empty", dir_fd=fd), ["one"]),
+    ],
+    ids=["rename", "rmdir"],
+)
+def test_a_change_of_names_follows_its_directory(proxy, mount, other, move, new_name, call, names):
+    sh("mkdir d/empty; ls -l d; ! test -e d/new", cwd=mount.path)
+    overtake(proxy, mount, call, move)
+    assert sorted(os.listdir(other.linearizable(new_name))) == names
+
+
+def test_a_chmod_follows_its_directory(proxy, mount, other):
+    overtake(proxy, mount, lambda fd: os.fchmod(fd, 0o700))
+    assert stat.S_IMODE(os.stat(other.linearizable("e")).st_mode) == 0o700
