@@ -2,7 +2,6 @@
 #include "fsd/client/dir_guard.h"
 
 #include "common/cleanup.h"
-#include "common/planted.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/store.h"
 
@@ -25,20 +24,6 @@ static bool has_compared_key_changed(const struct dir_keys *compared, const stru
 static bool is_read(const struct op *op)
 {
     return op->call.repeatable;
-}
-
-bool dir_guard_parent_has_moved(const struct op *op)
-{
-    const struct op_guard *g = &op->call.guard;
-
-    return g->count && g->dirs[0] == op->parent && g->checksums[0] != ino_key_checksum(op->parent);
-}
-
-/* This mount's exchange gives both directories the same identity, so only the key shows that a request has reached the other one. */
-static bool has_reached_successor(const struct op_guard *g, unsigned n, const struct dir_keys *now)
-{
-    return now->rev >= g->dirs[n]->identity.seen.rev && g->checksums[n] != ino_key_checksum(g->dirs[n]) &&
-           !PLANTED(exchange_overtakes_call);
 }
 
 static bool needs_guard(const struct op *op, const struct ino *dir)
@@ -68,7 +53,6 @@ static void guard_directory(struct op *op, struct ino *dir, struct buf *txn)
         return;
     seen = &dir->identity.seen;
     g->compared[g->count] = *seen;
-    g->checksums[g->count] = ino_key_checksum(dir);
     g->dirs[g->count++] = dir;
     attributes_stamp_key(ino_key(dir), &stamp);
     add_ranges(dir, buf_slice(&stamp), TXN_THEN, txn);
@@ -136,8 +120,6 @@ enum status dir_guard_check(struct op *op, Etcdserverpb__TxnResponse *r)
             distrust_path(op->fs, g->dirs[n], now.rev);
             return is_replaced ? ST_STALE : ST_NOT_FOUND;
         }
-        if (!has_written && has_reached_successor(g, n, &now))
-            return ST_STALE;
         dir_identity_update(&g->dirs[n]->identity, &now);
     }
     r->n_responses -= (size_t)DIR_GUARD_RANGES * g->count;
@@ -157,7 +139,7 @@ bool dir_guard_was_outdated(struct op *op, struct slice response)
         return false;
     for (unsigned n = 0; n < g->count; n++) {
         struct dir_keys now = keys_in(g, n, r, r->n_responses - op->call.fences);
-        if (dir_identity_differs(&g->dirs[n]->identity, &now) || has_reached_successor(g, n, &now))
+        if (dir_identity_differs(&g->dirs[n]->identity, &now))
             return false;
         is_outdated |= has_compared_key_changed(&g->compared[n], &now);
         dir_identity_update(&g->dirs[n]->identity, &now);

@@ -20,8 +20,6 @@ void dir_guard_add(struct op *op, struct buf *txn);
  * ST_NOT_FOUND if it is gone.
  */
 enum status dir_guard_check(struct op *op, Etcdserverpb__TxnResponse *r) MUST_CHECK;
-/* Returns whether this mount has renamed op->parent since op's last request was built. */
-bool dir_guard_parent_has_moved(const struct op *op);
 /* Returns whether a write has failed only because the guard compared an outdated key of the same directory. It is then sent again. */
 bool dir_guard_was_outdated(struct op *op, struct slice response);
 

@@ -28,9 +28,8 @@ struct op_guard {
     unsigned count;
     struct ino *dirs[2];
     struct dir_keys compared[2];
-    uint32_t checksums[2]; /* of their keys when the request was built */
-    size_t request_len;    /* without the guard and the fences */
-    op_then_fn then;       /* the caller's, for a write */
+    size_t request_len; /* without the guard and the fences */
+    op_then_fn then;    /* the caller's, for a write */
 };
 
 /* A request to the store. */
@@ -44,7 +43,7 @@ struct op_call {
     bool expects_denial; /* the caller has a fallback for ST_PERMISSION_DENIED, so that is not logged */
     unsigned fences;     /* the number of its caller's locks that a write depends on (fence.h) */
     struct op_guard guard;
-    uint32_t ino_checksum; /* of op->ino's key when the request was built */
+    uint32_t ino_checksum, parent_checksum; /* of the keys of op->ino and op->parent when the request was built */
     op_then_fn then;
     int64_t sent_ns;
     int64_t pause_ns; /* before the retry */
@@ -61,6 +60,8 @@ struct op_wait {
     op_go_fn after_watch; /* catch_up.c, fsd/tree/won_name.c */
     int64_t watch_rev;    /* catch_up.c */
     op_go_fn with_file;   /* op_take_file_turn */
+    op_go_fn after_move;  /* op_awaits_move: repeats the read */
+    op_go_fn outer_go;    /* op_awaits_move: `go` from before the wait */
     struct name_lock *awaited, *locked[2];
     TAILQ_ENTRY(op) turn;
     bool pauses, runs, listens; /* on a timer; in fs->ops->runnable; in fs->ops->listeners */
@@ -210,6 +211,11 @@ void op_take_turn(struct op *op, struct slice key, op_go_fn go);
 /* Takes the turn on the key of op->file, or else of op->ino, and follows that through a rename. A removed file needs no turn. */
 void op_take_file_turn(struct op *op, op_go_fn go);
 void op_drop_turns(struct op *op);
+/*
+ * Returns true if op's response may show a rename by this mount that has yet to move the inode. It then calls again(op) after that rename.
+ * A store that has not advanced causes no wait, so reads go on while the rename lacks a quorum.
+ */
+bool op_awaits_move(struct op *op, const struct ino *i, struct slice response, op_go_fn again);
 /* Returns the op that has the turn on the key, or NULL. */
 struct op *op_with_turn(const struct fs *fs, struct slice key);
 /* Returns true if the watch has not reached rev, and then calls go(op) when it advances. */
@@ -255,6 +261,12 @@ static inline bool op_retries_future_rev(struct op *op, enum status st)
  * taken from op->ino. The caller then repeats its read.
  */
 bool op_is_behind(struct op *op, const struct view *view, const Etcdserverpb__ResponseHeader *h);
+
+/* Returns whether this mount has renamed op->parent since op's last request was built. */
+static inline bool op_parent_has_moved(const struct op *op)
+{
+    return op->call.parent_checksum != ino_key_checksum(op->parent);
+}
 
 static inline int32_t op_pid(const struct op *op)
 {

@@ -72,6 +72,7 @@ void op_add_conditions(struct op *op)
 
     op->call.guard = (struct op_guard){.request_len = buf_len(&op->request), .then = op->call.then};
     op->call.ino_checksum = op->ino ? ino_key_checksum(op->ino) : 0;
+    op->call.parent_checksum = op->parent ? ino_key_checksum(op->parent) : 0;
     op->call.fences = 0;
     if (!is_move && strcmp(op->call.path, PATH_TXN) != 0)
         return;

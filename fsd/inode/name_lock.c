@@ -26,11 +26,12 @@ struct name_lock *name_lock_find(const struct name_locks *all, struct slice key)
     return NULL;
 }
 
-void name_lock_widen(struct name_locks *all, struct name_lock *l)
+void name_lock_widen(struct name_locks *all, struct name_lock *l, int64_t unmoved_rev)
 {
     if (!l->covers_tree)
         LIST_INSERT_HEAD(&all->trees, l, tree);
     l->covers_tree = true;
+    l->unmoved_rev = unmoved_rev;
 }
 
 void name_lock_narrow(struct name_lock *l)

@@ -23,6 +23,7 @@ struct name_lock {
     UT_hash_handle hh;
     bool covers_tree;           /* it also covers the keys below its own */
     LIST_ENTRY(name_lock) tree; /* if so: in name_locks.trees */
+    int64_t unmoved_rev;        /* if so: a revision that precedes the rename */
     size_t key_len;
     uint8_t key[];
 };
@@ -37,7 +38,7 @@ struct name_lock *name_lock_find(const struct name_locks *all, struct slice key)
 /* Locks a key that no op owns. */
 struct name_lock *name_lock_new(struct name_locks *all, struct slice key, struct op *owner);
 /* Lets the lock cover the keys below its own, until name_lock_narrow(). */
-void name_lock_widen(struct name_locks *all, struct name_lock *l);
+void name_lock_widen(struct name_locks *all, struct name_lock *l, int64_t unmoved_rev);
 void name_lock_narrow(struct name_lock *l);
 /* Unlocks a key for which no op waits. */
 void name_lock_free(struct name_locks *all, struct name_lock *l);

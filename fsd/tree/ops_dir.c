@@ -411,10 +411,6 @@ static void on_listed(struct op *op, int error)
     int64_t opened_rev = d->opened_rev;
 
     d->opened_rev = 0;
-    if ((error == ESTALE || error == ENOENT) && dir_guard_parent_has_moved(op)) {
-        listing_fetch(op, l, on_listed);
-        return;
-    }
     if (error == ESTALE && opened_rev) { /* the kernel does not retry a readdir, so it gets the directory as it was at the open */
         state_directory_replaced(op->fs, d->ino);
         op->listing.rev = opened_rev;

@@ -52,9 +52,9 @@ static bool lock_files_below(struct op *op)
         return false;
     if (PLANTED(exchange_overtakes_call))
         return true;
-    name_lock_widen(names, name_lock_find(names, buf_slice(&op->key)));
+    name_lock_widen(names, name_lock_find(names, buf_slice(&op->key)), op->rev);
     if (rename_exchanges(op))
-        name_lock_widen(names, name_lock_find(names, buf_slice(&rename_of(op)->to)));
+        name_lock_widen(names, name_lock_find(names, buf_slice(&rename_of(op)->to)), op->rev);
     return true;
 }
 

@@ -9,9 +9,10 @@ import stat
 import threading
 
 import pytest
-from conftest import read, sh, wait_until, write
+from call_counts import CountingProxy
+from conftest import read, refusal, sh, wait_until, write
 from file_calls import exchange
-from late_events import opened, other, proxy  # noqa: F401
+from late_events import keys, opened, other, proxy  # noqa: F401
 from stalls import is_in_fuse_request
 
 
@@ -121,10 +122,12 @@ def test_the_removal_of_an_open_file_takes_no_file_of_the_other_directory(proxy,
 @pytest.mark.parametrize(
     ("call", "names"),
     [
+        (lambda fd: os.mkdir("new", dir_fd=fd), ["empty", "new", "one"]),
+        (lambda fd: os.symlink("one", "new", dir_fd=fd), ["empty", "new", "one"]),
         (lambda fd: os.rename("one", "new", src_dir_fd=fd, dst_dir_fd=fd), ["empty", "new"]),
         (lambda fd: os.rmdir("empty", dir_fd=fd), ["one"]),
     ],
-    ids=["rename", "rmdir"],
+    ids=["mkdir", "symlink", "rename", "rmdir"],
 )
 def test_a_change_of_names_follows_its_directory(proxy, mount, other, move, new_name, call, names):
     sh("mkdir d/empty; ls -l d; ! test -e d/new", cwd=mount.path)
@@ -135,3 +138,45 @@ def test_a_change_of_names_follows_its_directory(proxy, mount, other, move, new_
 def test_a_chmod_follows_its_directory(proxy, mount, other):
     overtake(proxy, mount, lambda fd: os.fchmod(fd, 0o700))
     assert stat.S_IMODE(os.stat(other.linearizable("e")).st_mode) == 0o700
+
+
+def read_one(fd):
+    with open(os.open("one", os.O_RDONLY, dir_fd=fd), "rb") as file:
+        return file.read()
+
+
+@pytest.mark.parametrize("move", [exchange_d, rename_d], ids=["exchange", "rename"])
+@pytest.mark.parametrize(("call", "result"), [(read_one, b"1\n"), (os.listdir, ["one", "sub"])], ids=["read", "list"])
+def test_a_read_that_sees_the_move_first_keeps_its_directory(alone, other, mount_on, clock, move, call, result):
+    """A file is open, so the mount reads its old key after the move, and only then moves the inodes."""
+    sh("mkdir -p d/sub e; echo 1 >d/one; echo 2 >e/one; touch d/sub/in-use", cwd=other.path)
+    with contextlib.closing(CountingProxy(alone.client_port, clock)) as proxy, one_thread() as mover, one_thread() as caller:
+        mount = mount_on(None, source=proxy.url, clock=clock)
+        mount.wait_idle()
+        with clock.slowed(), opened(mount.at("d")) as fd, opened(mount.at("d/sub/in-use")):
+            with proxy.holding(containing=b"in-use") as wait_held:
+                moving = mover.submit(move, mount)
+                wait_held()
+                calling = start(caller, mount, call, fd)
+                read(mount.at(".status", "revision"))  # its response follows that of the call
+            moving.result()
+            assert calling.result() == result
+            assert read_one(fd) == b"1\n"
+
+
+def test_a_read_does_not_wait_for_the_next_attempt_of_a_move(proxy, mount, keys):
+    with opened(mount.at("d")) as fd, one_thread() as mover, one_thread() as caller:
+        with proxy.holding("Tree/Move"):
+            moving = mover.submit(refusal, lambda: rename_d(mount))
+            wait_until("the move is held", lambda: proxy.calls[-1].endswith("Tree/Move"))
+            proxy.drop("Tree/Move")
+            keys.put(b"d/", b"")  # the first attempt fails on this
+            calling = start(caller, mount, read_one, fd)
+            read(mount.at(".status", "revision"))  # its response follows that of the call
+        try:
+            wait_until("the read returns", calling.done)
+            assert not moving.done()
+        finally:
+            wait_until("the second attempt is sent", lambda: sum(path.endswith("Tree/Move") for path in proxy.calls) == 2)
+            proxy.cut()
+        assert calling.result() == b"1\n"
