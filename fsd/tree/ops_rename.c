@@ -297,6 +297,8 @@ static void move_file_key(struct op *op, const struct names_read *n)
         parent_marker_add_write(op);
     rename_add_parents(op);
     offline_reads_request_modes(op, target);
+    if (rename_exchanges(op))
+        offline_reads_request_modes(op, key);
     rename_send(op, PATH_TXN, on_moved);
 }
 

@@ -18,6 +18,7 @@
 #include "fsd/cache/torn.h"
 #include "fsd/client/conflict.h"
 #include "fsd/client/process.h"
+#include "fsd/offline/offline_reads.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/staging.h"
 #include "fsd/tree/tree.h"
@@ -244,6 +245,8 @@ static void write_attributes(struct op *op)
     if (dir && !s->file.create_rev)
         txn_put(&op->request, TXN_THEN, key, slice_of(NULL, 0), 0); /* attributes belong to the marker */
     txn_put(&op->request, TXN_THEN, after.key, buf_slice(&s->message), 0);
+    if (s->reads_key && s->change.set & MODES)
+        offline_reads_request_modes(op, key);
     txn_range(&op->request, TXN_THEN, &after);
     add_state_reads(op, TXN_ELSE);
     op_call(op, PATH_TXN, false, on_written);

@@ -126,6 +126,24 @@ def test_a_new_file_gets_no_earlier_mode_of_its_directory(link, there, mount_on,
     assert read(mount.at("d/e/f")) == b"secret\n"
 
 
+@pytest.mark.parametrize(
+    ("name", "change"),
+    [("private", lambda m: os.chmod(m.at("d/private"), 0o644)), ("public", lambda m: exchange(m, "d/public", "vault/f"))],
+    ids=["chmod", "exchange"],
+)
+def test_a_changed_file_gets_no_earlier_mode_of_its_directory(link, there, mount_on, tmp_path, clock, name, change):
+    sh("mkdir d; mkdir -m 700 vault; echo secret | tee vault/f >d/private; chmod 600 d/private; touch d/public", cwd=there.path)
+    mount = mount_on(None, "allow_other", f"keep={tmp_path}", source=link.url, clock=clock)
+    mount.wait_idle()
+    sh("ls -l d vault", cwd=mount.path)
+    link.passes = "nothing"
+    sh("chmod 700 d", cwd=there.path)
+    with clock.slowed(SLOWDOWN):
+        change(mount)
+    assert "secret" not in during_outage(link, mount, clock, lambda: run_as_user(mount, f"cat d/{name}"), heals=False)
+    assert read(mount.at("d", name)) == b"secret\n"
+
+
 @pytest.mark.parametrize("change", ["chmod 711 d", "touch -d 2001-01-01 d"])
 def test_a_new_file_stays_readable_if_its_directory_still_admits_the_user(link, lagging, there, clock, change):
     sh(change, cwd=there.path)
