@@ -9,6 +9,7 @@
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_cache.h"
 #include "fsd/offline/offline_tree.h"
+#include "fsd/offline/offline_writes.h"
 #include "fsd/offline/shown_names.h"
 #include "proto/attributes.h"
 
@@ -228,6 +229,14 @@ void offline_reads_request_modes(struct op *op, struct slice key)
         if (buf_len(&name))
             txn_range(&op->request, TXN_THEN, &(struct range_args){.key = buf_slice(&name)});
     } while (key.len > root.len && ++count < REQUESTED_MODES_MAX);
+}
+
+void offline_reads_take_modes(const struct op *op, struct slice response)
+{
+    struct shown_names *names = offline_cache_names(op->fs, INT64_MAX);
+
+    if (names && op->fs->options.kernel_checks)
+        offline_writes_take(NULL, names, NULL, buf_slice(&op->request), response);
 }
 
 bool offline_reads_is_ahead(const struct fs *fs, const struct ino *file)

@@ -41,6 +41,8 @@ int64_t offline_reads_served_rev(const struct op *op, const struct offline_tree 
 
 /* Adds ranges to op's write of this file, from which the mount learns the modes of the directories above it (offline_writes.h). */
 void offline_reads_request_modes(struct op *op, struct slice key);
+/* Records those modes if the ranges were added to a read instead. */
+void offline_reads_take_modes(const struct op *op, struct slice response);
 /* Returns whether the file's content or attributes are newer than the cache's revision. Only then may the next function be called. */
 bool offline_reads_is_ahead(const struct fs *fs, const struct ino *file);
 /* Returns whether the mount knows newer attributes of a directory than the cache has, and sets the mode, owner and group of both. */

@@ -77,6 +77,8 @@ static void note_read_modes(struct shown_names *names, const Etcdserverpb__Reque
 
     if (op->request_case != ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE || range->keys_only)
         return;
+    if (range->limit) /* of a tree that is about to move */
+        return;
     if (!attributes_owner_key(slice_of(range->key.data, range->key.len), &owner) || !slice_ends_with_slash(buf_slice(&owner)))
         return;
     arena_init(&arena);

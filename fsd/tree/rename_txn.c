@@ -10,6 +10,7 @@
 #include "common/cleanup.h"
 #include "common/limits.h"
 #include "fsd/cache/attr_state.h"
+#include "fsd/offline/offline_reads.h"
 #include "fsd/tree/rename.h"
 #include "fsd/tree/resolve.h"
 #include "proto/directory_ranges.h"
@@ -288,6 +289,7 @@ static void on_read(struct op *op, enum status st, struct slice answer)
 
     if (!r)
         return;
+    offline_reads_take_modes(op, answer);
     tree_init(&from, buf_slice(&op->key), buf_slice(&op->end));
     tree_init(&to, buf_slice(&m->to), buf_slice(&m->to_end));
     if (take_tree(&from, r, 0) && take_tree(&to, r, (size_t)from.span_count))
@@ -315,5 +317,9 @@ void rename_in_transaction(struct op *op)
     buf_clear(&op->request);
     ask(op, buf_slice(&op->key), buf_slice(&op->end));
     ask(op, buf_slice(&rename_of(op)->to), buf_slice(&rename_of(op)->to_end));
+    /* The write may have no operations to spare for these. */
+    offline_reads_request_modes(op, buf_slice(&rename_of(op)->to));
+    if (rename_exchanges(op))
+        offline_reads_request_modes(op, buf_slice(&op->key));
     op_call(op, PATH_TXN, true, on_read);
 }

@@ -144,6 +144,21 @@ def test_a_changed_file_gets_no_earlier_mode_of_its_directory(link, there, mount
     assert read(mount.at("d", name)) == b"secret\n"
 
 
+@pytest.mark.parametrize("store", ["etcd"], indirect=True)
+def test_a_moved_directory_gets_no_earlier_mode_of_its_new_parent(link, there, mount_on, tmp_path, clock):
+    """On etcd, the offline cache takes the move at once."""
+    sh("mkdir d; mkdir -m 700 vault; mkdir vault/sub; echo secret >vault/sub/f", cwd=there.path)
+    mount = mount_on(None, "allow_other", f"keep={tmp_path}", source=link.url, clock=clock)
+    mount.wait_idle()
+    sh("ls -l d vault", cwd=mount.path)
+    link.passes = "nothing"
+    sh("chmod 700 d", cwd=there.path)
+    with clock.slowed(SLOWDOWN):
+        os.rename(mount.at("vault/sub"), mount.at("d/sub"))
+    assert "secret" not in during_outage(link, mount, clock, lambda: run_as_user(mount, "cat d/sub/f"), heals=False)
+    assert read(mount.at("d/sub/f")) == b"secret\n"
+
+
 @pytest.mark.parametrize("change", ["chmod 711 d", "touch -d 2001-01-01 d"])
 def test_a_new_file_stays_readable_if_its_directory_still_admits_the_user(link, lagging, there, clock, change):
     sh(change, cwd=there.path)
