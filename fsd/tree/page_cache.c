@@ -6,6 +6,7 @@
 #include "common/clock.h"
 #include "common/planted.h"
 #include "fsd/cache/state.h"
+#include "fsd/cache/torn.h"
 #include "fsd/tree/tree.h"
 #include "fsd/tree/watched_file.h"
 
@@ -152,10 +153,17 @@ static bool is_direct_reader(const struct fh *fh)
     return !fh->writable && !fh->cached;
 }
 
+/* The modes of a torn inode's newest content have yet to arrive. */
+static bool may_have_become_private(const struct fs *fs, const struct fh *fh)
+{
+    return fs->options.kernel_checks && fh->uid && torn_is(fs, fh->ino);
+}
+
 void page_cache_begin(struct fs *fs, struct fh *fh)
 {
     if (is_direct_reader(fh)) {
-        fh_take_newest(fh); /* the kernel's size may be that of the write that it has waited for */
+        if (!may_have_become_private(fs, fh))
+            fh_take_newest(fh); /* the kernel's size may be that of the write that it has waited for */
         watched_file_open(fs, fh);
     }
     if (fs->splices_pages && (fh->truncates || is_direct_reader(fh)))

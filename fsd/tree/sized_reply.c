@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/tree/sized_reply.h"
 
+#include <errno.h>
 #include <linux/fuse.h>
 #include <stdlib.h>
 
 #include "common/mem.h"
 #include "common/planted.h"
+#include "fsd/access/caller.h"
 #include "fsd/tree/page_cache.h"
 #include "fsd/tree/tree.h"
 
@@ -90,6 +92,22 @@ static void on_extended(void *arg)
         notifier_await(all->notifier, r->notice, all->wake);
 }
 
+/* Returns whether a reader's open has waited since before a change of the modes by which it was admitted. */
+static bool has_outdated_admission(const struct sized_reply *r)
+{
+    const struct fh *fh = fh_of(&r->fi);
+
+    return caller_needs_checks(r->req) && !fh->writable && fh->ino->modes_changed_ns > fh->opened_ns;
+}
+
+/* The kernel repeats the open, and checks the new modes. */
+static void retry_open(struct fs *fs, struct sized_reply *r)
+{
+    fh_close(fs, fh_of(&r->fi));
+    fuse_reply_err(r->req, ESTALE);
+    free(r);
+}
+
 /* Continues the opens that no other handle blocks, in their order. */
 static void unblock(void *arg)
 {
@@ -108,6 +126,10 @@ static void unblock(void *arg)
             continue;
         }
         TAILQ_REMOVE(&all->blocked, r, link);
+        if (has_outdated_admission(r)) {
+            retry_open(fs, r);
+            continue;
+        }
         page_cache_begin(fs, fh);
         advance_open(fs, r);
     }

@@ -4,6 +4,8 @@
 import concurrent.futures
 import contextlib
 import os
+import pathlib
+import subprocess
 import tempfile
 
 import pytest
@@ -19,6 +21,7 @@ from stalls import blocked_invalidation
 
 PUBLIC, SECRET = (b"for everybody", 0o664), (b"secret", 0o600)
 APPENDED = (PUBLIC[0] + SECRET[0], SECRET[1])
+SLOWDOWN = 100_000
 UNKNOWN = 2  # a gRPC code
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
@@ -263,6 +266,27 @@ def test_an_exchange_brings_its_mode_although_a_later_write_has_overtaken_it(sto
         assert "secret" not in run_as_user(mount, "cat f")
         assert sh("stat -c %a f; cat f", cwd=mount.path).stdout.split() == ["600", "secret", "more"]
         mount.close()
+
+
+def is_left_waiting(process, mount):
+    """Returns whether the process sleeps on while the mount replies to a later request."""
+    status = pathlib.Path(f"/proc/{process.pid}/status")
+    before = status.read_text()
+    mount.counters()
+    return "State:\tS" in before and status.read_text() == before
+
+
+def test_an_open_that_waits_for_a_writer_gets_no_secret_that_arrives_meanwhile(store, mount_on, publish, clock):
+    publish(*PUBLIC)
+    mount = mount_on(store.leader(), "allow_other", clock=clock)
+    mount.wait_idle()
+    with clock.slowed(SLOWDOWN), open(mount.at("app/f"), "wb"):
+        with subprocess.Popen(["cat", "app/f"], cwd=mount.path, user=USER, group=USER, stdout=subprocess.PIPE) as cat:
+            wait_until("the open waits", lambda: cat.poll() is not None or is_left_waiting(cat, mount))
+            publish(*SECRET)
+            wait_until("the mount has the change", lambda: os.stat(mount.at("app/f")).st_mode & 0o777 == SECRET[1])
+            clock.advance(1)
+            assert b"secret" not in cat.stdout.read()
 
 
 def test_a_local_chmod_shows_no_earlier_secret(store, mount_on, publish, keys):
