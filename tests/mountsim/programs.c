@@ -19,7 +19,7 @@
 #define LOCK_WAIT_NS (2 * NS_PER_S) /* as with flock -w */
 #define PAUSE_NS_MAX (200 * NS_PER_MS)
 #define READS_MAX 12u
-#define POLLS_MAX 20u
+#define POLLS_MAX 100u
 
 struct shell {
     struct caller self, child;
