@@ -73,6 +73,17 @@ bool known_name_recall_absent(struct op *op)
     return true;
 }
 
+/* Only the plain tree remembers absent names, but a call below .linearizable/ also shows that they exist. */
+static void forget_absent(struct op *op, struct slice key)
+{
+    const struct ino *dir = op->parent;
+
+    if (dir->view != VIEW_PLAIN)
+        dir = ino_find(&op->fs->table, VIEW_PLAIN, INO_DIR, ino_key(dir));
+    if (dir)
+        absent_names_remove(&op->fs->table.absent, dir->id, key);
+}
+
 /* A response has the keys of its files, but on etcd not that of a directory without a marker. */
 void known_name_note_listing(struct op *op)
 {
@@ -83,14 +94,14 @@ void known_name_note_listing(struct op *op)
         if (!l->children[n].dir)
             continue;
         listed_key(op->parent, l, &l->children[n], &key);
-        absent_names_remove(&op->fs->table.absent, op->parent->id, slice_of(buf_slice(&key).data, buf_len(&key) - 1));
+        forget_absent(op, slice_of(buf_slice(&key).data, buf_len(&key) - 1));
     }
 }
 
 void known_name_forget_absent(struct op *op)
 {
     if (op->fs->keeps_absent) /* otherwise the kernel may still have it */
-        absent_names_remove(&op->fs->table.absent, op->parent->id, buf_slice(&op->key));
+        forget_absent(op, buf_slice(&op->key));
 }
 
 /* The kernel repeats a system call only once, so its lookups must not give an outdated inode again. */
