@@ -2,6 +2,7 @@
 """The offline cache can lack revisions that the mount has seen. Its responses must neither mix with those nor undo them."""
 
 import concurrent.futures
+import contextlib
 import errno
 import os
 import sys
@@ -20,11 +21,17 @@ from gateway import Gateway
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 
 # Of the mount's clock. After 0.5 s without a response, a mount reads its offline cache and opens a new watch, which HalfWatch lets pass.
-SLOWDOWN = 30
+SLOWDOWN = 30  # on a busy machine, the offline cache would respond in place of the store
 UNAVAILABLE = 14  # a gRPC code
 CREATED = 3  # a field of WatchResponse
 CONTENT = b"content " * 10
 RENAME = f"{sys.executable} -c 'import os, sys; os.rename(*sys.argv[1:])'"  # mv wins a free name, and then waits for the watch
+
+
+@pytest.fixture
+def there(store, mount_on):
+    """It uses the same member as `link`, because another one can acknowledge a write before that member has applied it."""
+    return mount_on(store.leader())
 
 
 @pytest.fixture
@@ -182,8 +189,10 @@ def test_a_new_file_stays_readable_for_a_process_inside_a_private_directory(link
 @pytest.mark.parametrize("name", ["new", "public"])
 def test_a_reader_keeps_following_a_newer_file(link, lagging, there, clock, name):
     sh(f"echo one >tmp; mv tmp {name}", cwd=there.path)
-    with open(lagging.at(name), "rb", buffering=0) as file:
-        assert file.read() == b"one\n"
+    with contextlib.ExitStack() as stack:
+        with clock.slowed(SLOWDOWN):
+            file = stack.enter_context(open(lagging.at(name), "rb", buffering=0))
+            assert file.read() == b"one\n"
         during_outage(link, lagging, clock, lambda: sh(f"mkdir {name}; stat {name}; true", cwd=lagging.path))
         sh(f"echo two >>{name}", cwd=there.path)
         lagging.wait_idle()
@@ -194,8 +203,9 @@ def test_a_reader_keeps_following_a_newer_file(link, lagging, there, clock, name
 def test_an_open_of_a_newer_listed_file_does_not_freeze_the_mount(link, lagging, there, clock):
     """A listing brings only the size of a long file, and the offline cache has only an older revision."""
     write(there.at("public"), content := b"x" * 100_000)
-    os.listdir(lagging.path)
-    assert os.stat(lagging.at("public")).st_size == len(content)
+    with clock.slowed(SLOWDOWN):
+        os.listdir(lagging.path)
+        assert os.stat(lagging.at("public")).st_size == len(content)
     assert during_outage(link, lagging, clock, lambda: os.stat(lagging.at("public")), heals=False).st_size == len(content)
     error = during_outage(link, lagging, clock, lambda: refusal(lambda: read(lagging.at("public"))))
     assert error in (errno.ETIMEDOUT, errno.EHOSTUNREACH)
