@@ -413,7 +413,11 @@ static void tell_twin(struct fs *fs, const struct ino *i, const Mvccpb__KeyValue
         take_off(fs, plain);
         expire_name(fs, ino_key(plain), true);
     } else {
-        tell_attr(&fs->teller, learn(fs, plain, kv));
+        struct ino *now = learn(fs, plain, kv);
+
+        torn_await_attributes(now, kv->mod_revision); /* it gets only the content */
+        torn_note_event(fs, now, kv->mod_revision);
+        tell_attr(&fs->teller, now);
     }
     ino_release(&fs->table, plain);
 }
