@@ -216,6 +216,8 @@ void op_drop_turns(struct op *op);
  * A store that has not advanced causes no wait, so reads go on while the rename lacks a quorum.
  */
 bool op_awaits_move(struct op *op, const struct ino *i, struct slice response, op_go_fn again);
+/* Like op_awaits_move() for op->parent, but it calls again(op) at once if that directory has moved since the request was built. */
+bool op_follows_parent(struct op *op, struct slice response, op_go_fn again);
 /* Returns the op that has the turn on the key, or NULL. */
 struct op *op_with_turn(const struct fs *fs, struct slice key);
 /* Returns true if the watch has not reached rev, and then calls go(op) when it advances. */
@@ -261,12 +263,6 @@ static inline bool op_retries_future_rev(struct op *op, enum status st)
  * taken from op->ino. The caller then repeats its read.
  */
 bool op_is_behind(struct op *op, const struct view *view, const Etcdserverpb__ResponseHeader *h);
-
-/* Returns whether this mount has renamed op->parent since op's last request was built. */
-static inline bool op_parent_has_moved(const struct op *op)
-{
-    return op->call.parent_checksum != ino_key_checksum(op->parent);
-}
 
 static inline int32_t op_pid(const struct op *op)
 {
