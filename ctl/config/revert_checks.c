@@ -195,29 +195,39 @@ enum status revert_read(struct undo *u, const struct revert_request *q, struct c
 
 /* ---- rollouts in waves ---- */
 
+static enum status refer_to_abort(const struct revert_request *q, struct running_waves *w, struct error *ret_error)
+{
+    if (q->waits)
+        return error_set(ret_error, ST_BUSY, "%s, so nothing was reverted; run raftctl rollout %s --abort , and repeat this command",
+                         buf_text(&w->text), buf_text(&w->path));
+    fprintf(stderr, "raftctl: warning: %s; run raftctl rollout %s --abort\n", buf_text(&w->text), buf_text(&w->path));
+    return ST_OK;
+}
+
 /*
  * A candidate has no revision, so the newest line of raftctl log is the last good change. Without --wait, every release has let a revert
  * end the waves, and scripts rely on that.
  */
 enum status revert_check_waves(const struct revert_request *q, const struct changes *ch, struct client *c, struct error *ret_error)
 {
-    CLEANUP(buf_fini) struct buf directory = {0}, text = {0}, path = {0};
+    CLEANUP(running_waves_fini) struct running_waves w = {0};
     CLEANUP(publication_fini) struct publication changed = {0};
 
     if (q->is_to || q->is_forced)
         return ST_OK;
-    RETURN_IF_ERROR(plan_find_running(c, ch->directory, &directory, &text, ret_error));
-    if (!buf_len(&directory))
+    RETURN_IF_ERROR(running_waves_find(&w, c, ch->directory, ret_error));
+    if (!buf_len(&w.directory))
         return ST_OK;
     publication_of_changes(&changed, ch);
-    if (!changed.count || !publication_touches(&changed, buf_slice(&directory)))
+    if (!changed.count || !publication_touches(&changed, buf_slice(&w.directory)))
         return ST_OK;
-    key_to_shell_path(buf_slice(&directory), &path);
-    buf_printf(&text, ". Revision %" PRId64 " is an earlier change", q->rev);
+    if (w.is_stopped)
+        return refer_to_abort(q, &w, ret_error);
+    buf_printf(&w.text, ". Revision %" PRId64 " is an earlier change", q->rev);
     if (q->waits)
-        return error_set(ret_error, ST_BUSY, "%s, so nothing was reverted; to stop the rollout, run raftctl undo %s", buf_text(&text),
-                         buf_text(&path));
+        return error_set(ret_error, ST_BUSY, "%s, so nothing was reverted; to stop the rollout, run raftctl undo %s", buf_text(&w.text),
+                         buf_text(&w.path));
     fprintf(stderr, "raftctl: warning: %s, and reverting it also stops the rollout; raftctl undo %s would stop only that\n",
-            buf_text(&text), buf_text(&path));
+            buf_text(&w.text), buf_text(&w.path));
     return ST_OK;
 }

@@ -93,19 +93,12 @@ static enum status stop_waves(struct undoer *u, const struct record *rollout, st
     return ST_OK;
 }
 
-/* A change of the published directory ends its waves at once. Those of an unchanged subdirectory run until the publisher notices. */
-static enum status refer_to_waves(struct undoer *u, struct slice directory, const char *description, struct error *ret_error)
+static enum status refer_to_waves(struct running_waves *w, struct error *ret_error)
 {
-    CLEANUP(buf_fini) struct buf published = {0}, path = {0};
-
-    RETURN_IF_ERROR(plan_find_published(u->client, directory, &published, ret_error));
-    if (buf_len(&published) == directory.len)
-        return refer_to(directory, description, ret_error);
-    key_to_shell_path(buf_slice(&published), &path);
-    return error_set(ret_error, ST_BUSY,
-                     "a later change has stopped the rollout of %s, but its publisher has yet to release the hosts of subdirectories, so "
-                     "nothing was undone; run raftctl rollout %s --abort , and repeat this command",
-                     buf_text(&path), buf_text(&path));
+    if (!w->is_stopped)
+        return refer_to(buf_slice(&w->directory), buf_text(&w->text), ret_error);
+    return error_set(ret_error, ST_BUSY, "%s, so nothing was undone; run raftctl rollout %s --abort , and repeat this command",
+                     buf_text(&w->text), buf_text(&w->path));
 }
 
 /* *ret_is_running is also true while the publisher of a failed rollout waits for its hosts to return. */
@@ -113,12 +106,12 @@ static enum status stop_rollout(struct undoer *u, bool *ret_is_running, struct e
 {
     const struct record *r = records_last_rollout(&u->records);
     bool is_newest = r && r == &u->records.list[u->records.count - 1];
-    CLEANUP(buf_fini) struct buf directory = {0}, text = {0};
+    CLEANUP(running_waves_fini) struct running_waves w = {0};
 
-    RETURN_IF_ERROR(plan_find_running(u->client, u->prefix, &directory, &text, ret_error));
-    if (buf_len(&directory) && buf_len(&directory) != u->prefix.len)
-        return refer_to_waves(u, buf_slice(&directory), buf_text(&text), ret_error);
-    *ret_is_running = buf_len(&directory) || (is_newest && !r->rev && r->outcome == RECORD_RUNNING);
+    RETURN_IF_ERROR(running_waves_find(&w, u->client, u->prefix, ret_error));
+    if (buf_len(&w.directory) && buf_len(&w.directory) != u->prefix.len)
+        return refer_to_waves(&w, ret_error);
+    *ret_is_running = buf_len(&w.directory) || (is_newest && !r->rev && r->outcome == RECORD_RUNNING);
     if (*ret_is_running)
         return stop_waves(u, r, ret_error);
     if (!is_newest || u->conf->is_forced || (r->outcome != RECORD_STOPPED && r->outcome != RECORD_ROLLED_BACK))

@@ -98,12 +98,14 @@ static void warn_of_deadline(const struct edit_base *base, struct buf *out)
 
 static enum status add_warnings(const struct revert_request *q, struct client *c, struct buf *out, struct error *ret_error)
 {
-    CLEANUP(buf_fini) struct buf directory = {0}, rollout = {0};
+    CLEANUP(running_waves_fini) struct running_waves w = {0};
 
     if (q->base->edit_count)
-        RETURN_IF_ERROR(plan_find_running(c, q->key, &directory, &rollout, ret_error));
-    if (buf_len(&directory))
-        buf_printf(out, "raftctl: warning: %s; a change of its files stops that rollout\n", buf_text(&rollout));
+        RETURN_IF_ERROR(running_waves_find(&w, c, q->key, ret_error));
+    if (w.is_stopped)
+        buf_printf(out, "raftctl: warning: %s; run raftctl rollout %s --abort\n", buf_text(&w.text), buf_text(&w.path));
+    else if (buf_len(&w.directory))
+        buf_printf(out, "raftctl: warning: %s; a change of its files stops that rollout\n", buf_text(&w.text));
     if (q->base->edit_count && q->base->is_unconfirmed)
         warn_of_deadline(q->base, out);
     if (q->edits->has_old) {
@@ -121,13 +123,13 @@ static enum status add_warnings(const struct revert_request *q, struct client *c
 /* Without edits, only a signature that an editor's file has broken is worth a revision, and not if that would stop a rollout. */
 static enum status skip_if_needless(struct revert_request *q, struct client *c, struct error *ret_error)
 {
-    CLEANUP(buf_fini) struct buf directory = {0}, rollout = {0};
+    CLEANUP(running_waves_fini) struct running_waves w = {0};
     bool is_altered = false;
 
     RETURN_IF_ERROR(signing_is_altered(c, q->key, q->edits->rev, &is_altered, ret_error));
     if (is_altered)
-        RETURN_IF_ERROR(plan_find_running(c, q->key, &directory, &rollout, ret_error));
-    if (!is_altered || buf_len(&directory))
+        RETURN_IF_ERROR(running_waves_find(&w, c, q->key, ret_error));
+    if (!is_altered || buf_len(&w.directory))
         q->rev = q->edits->rev;
     return ST_OK;
 }

@@ -86,18 +86,38 @@ def test_it_stops_waves_and_changes_no_file(node, publish, start, begin, tmp_pat
     assert "has ended as aborted" in raftctl.refusal(node, "undo", "/app") and limit(node) == "2"
 
 
-def test_its_advice_names_the_published_directory_while_waves_end(node, publish, start, begin, tmp_path):
+@pytest.fixture
+def abandoned_waves(node, publish, start, begin, tmp_path):
+    """(host, first revision). The host of /app/web runs a candidate of /app, whose publisher has died."""
     first, _ = (publish({"limit": text, "web/site": "1"}) for text in "12")
     host = start(node, "a", path="/app/web")
     wait_until("the host has reported", lambda: "applied" in raftctl.run(node, "rollout", "/app/web"))
     wait_soaking(publisher := begin("publish", fill(tmp_path / "next", {"limit": "3", "web/site": "3"}), "/app", "--waves=1", "--soak=1d"))
     publisher.kill()
-    raftctl.run(node, "revert", "--to", first, "/app")
-    said = raftctl.refusal(node, "undo", "/app")
+    return host, first
+
+
+def follow_advice_to_abort(node, said):
     assert "/app/web" not in said
-    raftctl.run(node, *re.search("run raftctl (.*) ,", said)[1].split())
+    raftctl.run(node, *re.search("run raftctl (.* --abort)", said)[1].split())
+
+
+def test_its_advice_names_the_published_directory_while_waves_end(node, abandoned_waves):
+    host, first = abandoned_waves
+    raftctl.run(node, "revert", "--to", first, "/app")
+    follow_advice_to_abort(node, raftctl.refusal(node, "undo", "/app"))
     wait_until("the host returns", lambda: texts(host.dir) == {"site": "1"})
     assert "is the first version" in raftctl.refusal(node, "undo", "/app")
+
+
+@pytest.mark.parametrize(("words", "status"), [("undo /app --edits", 0), ("revert {} --dry-run", 0), ("revert {} --wait", 1)])
+def test_other_advice_names_the_published_directory_while_waves_end(node, abandoned_waves, words, status):
+    host, first = abandoned_waves
+    put(node, b"/app/limit", b"edited")
+    result = attempt(node, *words.format(f"{first} /app/web/site").split())
+    assert result.returncode == status
+    follow_advice_to_abort(node, result.stderr)
+    wait_until("the host returns", lambda: texts(host.dir) == {"site": "1"})
 
 
 @pytest.mark.parametrize("mode", ["--wait", "--waves=1"])

@@ -104,8 +104,34 @@ enum status plan_list_overlapping(struct key_set *k, struct client *c, struct sl
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
-enum status plan_find_running(struct client *c, struct slice prefix, struct buf *ret_directory, struct buf *ret_text,
-                              struct error *ret_error)
+/* All plans of a rollout have one lease, and the highest is that of the published directory. */
+static struct slice find_published(const struct key_set *plans, struct slice directory, int64_t lease)
+{
+    struct slice other;
+
+    for (size_t i = 0; i < plans->count; i++)
+        if (plans->list[i]->lease == lease && plan_key_parse(key_of(plans->list[i]), PART_PLAN, &other) && other.len < directory.len)
+            directory = other;
+    return directory;
+}
+
+static void set_running(struct running_waves *w, const struct stored_plan *s, struct slice directory, struct slice published)
+{
+    buf_clear(&w->directory);
+    buf_clear(&w->path);
+    buf_clear(&w->text);
+    buf_append_slice(&w->directory, directory);
+    key_to_shell_path(published, &w->path);
+    w->is_stopped = published.len < directory.len;
+    if (w->is_stopped)
+        buf_printf(&w->text,
+                   "a later change has stopped the rollout of %s, but its publisher has yet to release the hosts of subdirectories",
+                   buf_text(&w->path));
+    else
+        stored_plan_describe(s, directory, &w->text);
+}
+
+enum status running_waves_find(struct running_waves *w, struct client *c, struct slice prefix, struct error *ret_error)
 {
     struct slice directory;
     CLEANUP(key_set_fini) struct key_set k = {0};
@@ -115,35 +141,20 @@ enum status plan_find_running(struct client *c, struct slice prefix, struct buf 
     for (size_t i = 0; i < k.count; i++) {
         CLEANUP(stored_plan_fini) struct stored_plan s = {0};
         if (!plan_key_parse(key_of(k.list[i]), PART_PLAN, &directory) ||
-            (buf_len(ret_directory) && buf_len(ret_directory) <= directory.len))
+            (buf_len(&w->directory) && buf_len(&w->directory) <= directory.len))
             continue;
         RETURN_IF_ERROR(stored_plan_read(&s, c, directory, ret_error));
-        if (s.is_current && !s.plan.is_check_only) {
-            buf_clear(ret_directory);
-            buf_clear(ret_text);
-            buf_append_slice(ret_directory, directory);
-            stored_plan_describe(&s, directory, ret_text);
-        }
+        if (s.is_current && !s.plan.is_check_only)
+            set_running(w, &s, directory, find_published(&k, directory, s.lease));
     }
     return ST_OK;
 }
 
-/* All plans of a rollout have one lease. */
-enum status plan_find_published(struct client *c, struct slice directory, struct buf *out, struct error *ret_error)
+void running_waves_fini(struct running_waves *w)
 {
-    const Mvccpb__KeyValue *own = NULL;
-    struct slice published = directory, other;
-    CLEANUP(key_set_fini) struct key_set k = {0}, own_keys = {0};
-
-    key_set_init(&k);
-    key_set_init(&own_keys);
-    RETURN_IF_ERROR(read_part(&own_keys, c, directory, PART_PLAN, &own, ret_error));
-    RETURN_IF_ERROR(plan_list_overlapping(&k, c, directory, PART_PLAN, ret_error));
-    for (size_t i = 0; own && i < k.count; i++)
-        if (k.list[i]->lease == own->lease && plan_key_parse(key_of(k.list[i]), PART_PLAN, &other) && other.len < published.len)
-            published = other;
-    buf_append_slice(out, published);
-    return ST_OK;
+    buf_fini(&w->directory);
+    buf_fini(&w->path);
+    buf_fini(&w->text);
 }
 
 enum status plan_read_chunks(struct client *c, struct slice prefix, int64_t lease, uint32_t first, uint32_t count, int64_t rev,

@@ -30,11 +30,18 @@ enum status plan_list_staged(struct key_set *k, struct client *c, struct slice p
 /* Also lists the key `part` of each parent. It leaves out what the user may not read. */
 enum status plan_list_overlapping(struct key_set *k, struct client *c, struct slice prefix, enum plan_part part,
                                   struct error *ret_error) MUST_CHECK;
-/* Finds the highest directory at, above or below `prefix` whose waves are running, and describes them. Both buffers must be empty. */
-enum status plan_find_running(struct client *c, struct slice prefix, struct buf *ret_directory, struct buf *ret_text,
-                              struct error *ret_error) MUST_CHECK;
-/* Appends the directory that was published in the rollout which has a plan for `directory`: that directory itself, or a parent. */
-enum status plan_find_published(struct client *c, struct slice directory, struct buf *out, struct error *ret_error) MUST_CHECK;
+
+/* A change of the published directory stops its waves at once. Those of an unchanged subdirectory run until the publisher notices. */
+struct running_waves {
+    struct buf directory; /* the highest one whose waves are running; empty if there is none */
+    struct buf path;      /* of the published directory, as a word of a command */
+    struct buf text;      /* describes the rollout */
+    bool is_stopped;      /* only the waves of subdirectories are left */
+};
+
+/* Finds the waves at, above or below `prefix`. `w` must be zeroed. Call running_waves_fini even after a failure. */
+enum status running_waves_find(struct running_waves *w, struct client *c, struct slice prefix, struct error *ret_error) MUST_CHECK;
+void running_waves_fini(struct running_waves *w);
 
 /* Appends the values of up to `count` consecutive staging keys of a lease, at `rev` or, if that is 0, as they are now. */
 enum status plan_read_chunks(struct client *c, struct slice prefix, int64_t lease, uint32_t first, uint32_t count, int64_t rev,
