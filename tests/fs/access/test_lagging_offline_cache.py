@@ -41,13 +41,24 @@ def link(store):
 
 
 @pytest.fixture
-def lagging(link, there, mount_on, tmp_path, clock):
-    """A mount with an offline cache, whose watch delivers nothing until the next outage."""
-    sh("echo secret >private; chmod 600 private; echo hello >public; chmod 644 public; mkdir d", cwd=there.path)
-    mount = mount_on(None, "allow_other", f"keep={tmp_path}", source=link.url, clock=clock)
-    mount.wait_idle()
-    link.passes = "nothing"
-    return mount
+def lagging_after(link, there, mount_on, tmp_path, clock):
+    """lagging_after(setup, listed): mounts what that command has made, with an offline cache. The watch delivers nothing until an outage."""
+
+    def start(setup, listed=None):
+        sh(setup, cwd=there.path)
+        mount = mount_on(None, "allow_other", f"keep={tmp_path}", source=link.url, clock=clock)
+        mount.wait_idle()
+        if listed:
+            sh(f"ls -l {listed}", cwd=mount.path)
+        link.passes = "nothing"
+        return mount
+
+    return start
+
+
+@pytest.fixture
+def lagging(lagging_after):
+    return lagging_after("echo secret >private; chmod 600 private; echo hello >public; chmod 644 public; mkdir d")
 
 
 def break_link(link):
@@ -119,12 +130,8 @@ def test_a_local_write_gets_no_earlier_mode(link, lagging, there, clock):
     ],
     ids=["linearizable", "plain", "renamed", "top", "new directory", "read"],
 )
-def test_a_new_file_gets_no_earlier_mode_of_its_directory(link, there, mount_on, tmp_path, clock, theirs, ours):
-    sh("mkdir -p d/e; mkdir -m 700 vault; echo secret >vault/f", cwd=there.path)
-    mount = mount_on(None, "allow_other", f"keep={tmp_path}", source=link.url, clock=clock)
-    mount.wait_idle()
-    sh("ls -l d", cwd=mount.path)
-    link.passes = "nothing"
+def test_a_new_file_gets_no_earlier_mode_of_its_directory(link, there, lagging_after, clock, theirs, ours):
+    mount = lagging_after("mkdir -p d/e; mkdir -m 700 vault; echo secret >vault/f", listed="d")
     sh(theirs, cwd=there.path)
     with clock.slowed(SLOWDOWN):
         sh(ours, cwd=mount.path)
@@ -138,12 +145,9 @@ def test_a_new_file_gets_no_earlier_mode_of_its_directory(link, there, mount_on,
     [("private", lambda m: os.chmod(m.at("d/private"), 0o644)), ("public", lambda m: exchange(m, "d/public", "vault/f"))],
     ids=["chmod", "exchange"],
 )
-def test_a_changed_file_gets_no_earlier_mode_of_its_directory(link, there, mount_on, tmp_path, clock, name, change):
-    sh("mkdir d; mkdir -m 700 vault; echo secret | tee vault/f >d/private; chmod 600 d/private; touch d/public", cwd=there.path)
-    mount = mount_on(None, "allow_other", f"keep={tmp_path}", source=link.url, clock=clock)
-    mount.wait_idle()
-    sh("ls -l d vault", cwd=mount.path)
-    link.passes = "nothing"
+def test_a_changed_file_gets_no_earlier_mode_of_its_directory(link, there, lagging_after, clock, name, change):
+    setup = "mkdir d; mkdir -m 700 vault; echo secret | tee vault/f >d/private; chmod 600 d/private; touch d/public"
+    mount = lagging_after(setup, listed="d vault")
     sh("chmod 700 d", cwd=there.path)
     with clock.slowed(SLOWDOWN):
         change(mount)
@@ -152,13 +156,9 @@ def test_a_changed_file_gets_no_earlier_mode_of_its_directory(link, there, mount
 
 
 @pytest.mark.parametrize("store", ["etcd"], indirect=True)
-def test_a_moved_directory_gets_no_earlier_mode_of_its_new_parent(link, there, mount_on, tmp_path, clock):
+def test_a_moved_directory_gets_no_earlier_mode_of_its_new_parent(link, there, lagging_after, clock):
     """On etcd, the offline cache takes the move at once."""
-    sh("mkdir d; mkdir -m 700 vault; mkdir vault/sub; echo secret >vault/sub/f", cwd=there.path)
-    mount = mount_on(None, "allow_other", f"keep={tmp_path}", source=link.url, clock=clock)
-    mount.wait_idle()
-    sh("ls -l d vault", cwd=mount.path)
-    link.passes = "nothing"
+    mount = lagging_after("mkdir d; mkdir -m 700 vault; mkdir vault/sub; echo secret >vault/sub/f", listed="d vault")
     sh("chmod 700 d", cwd=there.path)
     with clock.slowed(SLOWDOWN):
         os.rename(mount.at("vault/sub"), mount.at("d/sub"))
@@ -174,11 +174,8 @@ def test_a_new_file_stays_readable_if_its_directory_still_admits_the_user(link, 
     assert during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat d/f")) == "hello"
 
 
-def test_a_new_file_stays_readable_for_a_process_inside_a_private_directory(link, there, mount_on, tmp_path, clock):
-    sh("mkdir -p d/e; chmod 750 d", cwd=there.path)
-    mount = mount_on(None, "allow_other", f"keep={tmp_path}", source=link.url, clock=clock)
-    mount.wait_idle()
-    link.passes = "nothing"
+def test_a_new_file_stays_readable_for_a_process_inside_a_private_directory(link, there, lagging_after, clock):
+    mount = lagging_after("mkdir -p d/e; chmod 750 d")
     sh("chmod 700 d", cwd=there.path)
     with clock.slowed(SLOWDOWN):
         write(mount.at("d/e/f"), b"hello")
