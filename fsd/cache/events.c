@@ -127,6 +127,8 @@ static void on_gap(struct fs *fs, const struct watch_gap *gap)
 static void on_established(struct fs *fs)
 {
     fs->cache->is_dropped = false;
+    if (fs->keep)
+        torn_expire_rewound_names(fs);
 }
 
 const struct subscriber cache_subscriber = {

@@ -47,6 +47,11 @@ bool torn_request_progress(struct fs *fs);
  * inode, and no program has seen the newer one, the inode forgets it.
  */
 void torn_rewind(const struct op *op, struct ino *i, const Mvccpb__KeyValue *file, const Mvccpb__KeyValue *attributes);
+/*
+ * Call it when the watch is back. That does not repeat the event which an open inode has forgotten, and a stat of its cached name would
+ * look like an fstat(2) of the older content.
+ */
+void torn_expire_rewound_names(struct fs *fs);
 /* Repeats a read whose response was older than op->ino, linearizably, or fails op at its deadline. */
 void torn_read_again(struct op *op, op_go_fn read);
 

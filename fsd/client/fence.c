@@ -307,6 +307,16 @@ bool fence_is_granted_after(const struct op *op, int64_t rev)
     return false;
 }
 
+bool fence_any_is_granted_after(const struct fs *fs, int64_t rev)
+{
+    const struct fence *f;
+
+    TAILQ_FOREACH (f, &fs->fences->list, link)
+        if (f->granted_rev > rev && !f->end_epoch)
+            return true;
+    return false;
+}
+
 static void add_condition(const struct fence *f, struct buf *txn)
 {
     struct range_args a = {.key = buf_slice(&f->key)};

@@ -68,6 +68,8 @@ const struct fence *fence_of_op(const struct op *op);
 int32_t fence_holder(const struct op *op);
 /* Returns whether the op's caller holds a lock that was granted after this revision. One without a process ID may hold any lock. */
 bool fence_is_granted_after(const struct op *op, int64_t rev);
+/* Returns whether any process holds a lock that was granted after this revision. */
+bool fence_any_is_granted_after(const struct fs *fs, int64_t rev);
 /* Returns a file with uncommitted writes under this fence, or NULL. */
 struct file *fence_find_unwritten(struct fs *fs, const struct fence *f);
 

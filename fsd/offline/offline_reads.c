@@ -5,6 +5,7 @@
 #include "common/planted.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/torn.h"
+#include "fsd/client/fence.h"
 #include "fsd/client/process.h"
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_cache.h"
@@ -169,6 +170,14 @@ static bool is_too_old(const struct fs *fs, struct slice key, int64_t claim_rev)
     return (would_go_back(fs, key) && !PLANTED(offline_cache_goes_back)) || (claim_rev && may_predate_claim(fs, key, claim_rev));
 }
 
+/* The cache's response would rewind a torn inode (torn.h), which other callers share with the holder of a later lock or name. */
+static bool is_needed_by_holder(struct fs *fs, const struct ino *i)
+{
+    if (!torn_is(fs, i) || i->mod_rev <= offline_cache_tree(fs)->whole_rev)
+        return false;
+    return offline_cache_names(fs, INT64_MAX)->claim_rev > i->mod_rev || fence_any_is_granted_after(fs, i->mod_rev);
+}
+
 /* An inode ignores an older response. If it has what was shown, it still serves a stat, and an open if it has the content too. */
 static bool is_file_too_old(struct fs *fs, struct slice key, int64_t claim_rev)
 {
@@ -176,6 +185,8 @@ static bool is_file_too_old(struct fs *fs, struct slice key, int64_t claim_rev)
     struct shown s = shown_names_find(offline_cache_names(fs, INT64_MAX), key);
     bool has_shown = i && i->mod_rev && !torn_is(fs, i) && find_inode_rev(fs, i) >= s.changed_rev && i->mod_rev > s.absent_rev;
 
+    if (i && is_needed_by_holder(fs, i))
+        return true;
     if (has_shown && i->attributes_rev > offline_cache_tree(fs)->whole_rev && shown_exists(s))
         return claim_rev && may_predate_claim(fs, key, claim_rev);
     return is_too_old(fs, key, claim_rev);

@@ -5,6 +5,8 @@ import concurrent.futures
 import contextlib
 import errno
 import os
+import select
+import subprocess
 import sys
 
 import h2c
@@ -324,13 +326,13 @@ def torn(request, mount_on, tmp_path, clock):
     """(link, mount, overwrite). The file f has been overwritten, on a store whose events do not say that its mode has stayed."""
     with servers.Node(programs.peer(request.param), tmp_path) as node, HalfWatch(node.client_port) as link:
         other = mount_on(node, "commit=close")  # each overwrite is one revision
-        sh("echo hello >f; chmod 640 f", cwd=other.path)
+        sh("echo hello >f; chmod 640 f; touch lock other", cwd=other.path)
         mount = mount_on(None, f"keep={tmp_path}/kept", source=link.url, clock=clock)
         mount.wait_idle()
 
-        def overwrite(content):
+        def overwrite(content, name="f"):
             before = link.passed_events
-            write(other.at("f"), content)
+            write(other.at(name), content)
             wait_until("the event has arrived", lambda: link.passed_events > before)
 
         with clock.slowed(SLOWDOWN):
@@ -347,6 +349,35 @@ def test_a_file_that_nobody_has_read_since_its_change_stays_readable(torn, clock
     assert call(mount.at("f")) == previous
     heal(link, mount, clock)
     assert read(mount.at("f")) == b"new"
+
+
+def test_a_stat_after_an_outage_has_the_new_size_of_a_file_that_is_still_open(torn, clock):
+    link, mount, _ = torn
+    break_link(link)
+    with open(mount.at("f"), "rb") as file:
+        assert file.read() == b"hello\n"
+        heal(link, mount, clock)
+        assert sh("flock lock stat -c %s f", cwd=mount.path).stdout == "3\n"
+
+
+@pytest.mark.parametrize("lock", ["flock lock", "mkdir claim &&"], ids=["flock", "mkdir"])
+def test_another_program_takes_no_revision_back_from_the_holder_of_a_lock(torn, clock, lock):
+    link, mount, overwrite = torn
+    command = f"cd {mount.path}; {lock} sh -c 'echo held; read -r _; stat -c %s f'"
+    holder = subprocess.Popen(command, shell=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, start_new_session=True)
+    with contextlib.ExitStack() as files:
+        files.callback(holder.kill)
+        with clock.slowed(SLOWDOWN):  # without progress notifications, only a later event lets the mount grant the lock
+            wait_until("the lock is held", lambda: select.select([holder.stdout], [], [], 0)[0] or overwrite(b"", "other"))
+
+        def keep_open():
+            with contextlib.suppress(OSError):
+                files.enter_context(open(mount.at("f"), "rb"))
+
+        during_outage(link, mount, clock, keep_open, heals=False)
+        with link.refusing("Watch/Watch", UNAVAILABLE, "no watch"):
+            link.passes, link.is_refusing = None, False
+            assert holder.communicate(b"\n")[0] == b"held\n3\n"
 
 
 @pytest.mark.parametrize("view", ["", ".linearizable"])
