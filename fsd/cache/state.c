@@ -685,7 +685,7 @@ static void on_put(struct fs *fs, struct ino *i, const Mvccpb__Event *e, bool re
     } else {
         i = kv->part ? learn_part(fs, i, kv) : kv_lacks_value(kv) ? learn_size(fs, i, kv) : learn(fs, i, kv);
         i->known = i->view->local;
-        if (!e->keeps_attributes) {
+        if (!e->keeps_attributes || (i->view->local && !i->attributes_known)) { /* the inode may have missed a chmod */
             torn_await_attributes(i, kv->mod_revision);
             torn_note_event(fs, i, kv->mod_revision);
         }

@@ -114,6 +114,25 @@ def test_a_chmod_shows_no_earlier_secret_after_a_gap(link, lagging, there, keys,
     assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat private"))
 
 
+def test_a_secret_does_not_get_the_mode_from_before_a_gap(link, lagging, there, keys, clock):
+    """raftd's event says that the write has kept the mode, but the mount has missed the chmod."""
+    with clock.slowed(SLOWDOWN):
+        keys.put(b"earlier", b"")  # so the mount reads the mode at a revision that its offline cache lacks
+        assert read(lagging.at("public")) == b"hello\n"
+        os.chmod(there.at("public"), 0o600)
+    break_link(link)
+    keys.compact(keys.put(b"missed", b""))
+    with link.holding("KV/Range"):
+        link.passes, link.is_refusing = None, False
+        wait_until("the mount has noticed the gap", lambda: "mount.events_missed" in lagging.log() or clock.advance(0.1))
+        wait_until("the download has begun", lambda: link.calls[-1].endswith("KV/Range") or clock.advance(0.1))
+        assert not os.path.exists(lagging.at("d/later"))
+        sh("echo secret >public; touch d/later", cwd=there.path)
+        wait_until("the events have arrived", lambda: os.path.exists(lagging.at("d/later")))
+        break_link(link)
+    assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat public"), heals=False)
+
+
 def test_a_local_write_gets_no_earlier_mode(link, lagging, there, clock):
     os.chmod(there.at("public"), 0o600)
     write(lagging.linearizable("public"), b"secret")
