@@ -24,6 +24,7 @@ JOIN_ADVICE = {
     "/var/lib/raftd/member away": MOVE_DATA_AWAY,
     "move /etc/raftd and /etc/raftfs away": "rm -rf /etc/raftd /etc/raftfs",
     "unmount it": "systemctl stop mnt-raftfs.mount",
+    "set its settings and data aside": None,  # the message has the command
 }
 RESTART_MOUNT = "systemctl restart mnt-raftfs.mount"
 NEEDS_HELP = {text: Tolerance(f"setup: join needs help: {text}") for text in (*JOIN_ADVICE, RESTART_MOUNT)}
@@ -275,7 +276,7 @@ class Operator:
             advice = next((text for text in unused if text in result.output), None)
             assert advice, f"{name} cannot join, and gets no new advice:\n{result.output}"
             NEEDS_HELP[advice].count()
-            lab.run(name, unused.pop(advice))
+            lab.run(name, unused.pop(advice) or re.search("To do so: (.*)", result.output)[1])
         if NEEDS_HELP[RESTART_MOUNT].accepts(RESTART_MOUNT in result.output):
             lab.run(name, RESTART_MOUNT)
         self.inventory.add(name, role)
