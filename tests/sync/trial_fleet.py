@@ -370,3 +370,4 @@ class Fleet:
             channel.call(kv.DELETE, h2c.field(1, prefix) + h2c.field(2, kv.prefix_end(prefix)))
             if self.has_users:
                 channel.call("/etcdserverpb.Auth/AuthDisable")
+                self.has_users = False
