@@ -119,7 +119,8 @@ void shown_names_note_listing(struct shown_names *t, struct slice prefix, const 
         return;
     drop_listed(t, d);
     d->listed_rev = l->rev;
-    for (const struct child *c = l->children; c < l->children + l->count; c++) {
+    for (size_t n = 0; n < l->count; n++) {
+        const struct child *c = &l->children[n];
         uint8_t len[4];
 
         if (c->value || c->pending || !(c->component_len || c->dir))
