@@ -515,6 +515,11 @@ void rules_begin_writing(struct writing *w)
         all.openings[p] += w->is_opening && w->paths >> p & 1;
 }
 
+static bool changes_mode(const struct version *v)
+{
+    return v->facts.exists && v->facts.mode != v[-1].facts.mode;
+}
+
 /* The write is that version or a later one. */
 static void raise_written_rev(const struct writing *w, enum path p)
 {
@@ -523,7 +528,7 @@ static void raise_written_rev(const struct writing *w, enum path p)
     int64_t rev = 0;
 
     for (size_t at = count; at-- > 0 && versions[at].rev > w->begun_rev;)
-        if (versions[at].is_by_mount && (!w->is_chmod || versions[at].facts.mode != versions[at - 1].facts.mode))
+        if (versions[at].is_by_mount && (!w->is_chmod || changes_mode(&versions[at])))
             rev = versions[at].rev;
     if (rev > all.written_revs[p])
         all.written_revs[p] = rev;
