@@ -10,7 +10,7 @@ import subprocess
 import kv
 import pytest
 from access.half_watch import HalfWatch
-from conftest import WAIT_SECONDS, Keys, read, wait_until
+from conftest import WAIT_SECONDS, Keys, read, sh, wait_until
 from tree.containers import in_container
 
 UNKNOWN, UNAVAILABLE = 2, 14  # gRPC codes
@@ -161,6 +161,17 @@ def test_a_file_that_was_removed_unnoticed_can_be_locked(proxy, mount, keys, loc
             finally:
                 links = os.fstat(file.fileno()).st_nlink  # which also ends a request that still reads the file
         assert links == 0
+
+
+@pytest.mark.parametrize("content", [b"55", b"123", b"5" * LONG], ids=["overwritten", "appended", "long"])
+@pytest.mark.parametrize("mode", ["rb", "r+b"])
+def test_a_holder_lists_the_new_size_of_a_file_that_is_open(proxy, mount, keys, content, mode):
+    keys.put(b"lock", b"")
+    with open(mount.at("counter"), mode):
+        with missing_changes(proxy, mount, keys):
+            keys.put(b"counter", content)
+        listing = sh("flock lock sh -c 'ls >/dev/null; stat -c %s counter'", cwd=mount.path)
+    assert int(listing.stdout) == len(content)
 
 
 @pytest.fixture
