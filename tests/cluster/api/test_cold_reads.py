@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Data that is not in the page cache, as after a boot or when it exceeds memory, must not stall other requests."""
 
+import concurrent.futures
 import random
 
 import disks
@@ -151,11 +152,12 @@ def events_of(cold, change, is_late, options=b""):
     with cold.channel(servers.PATIENCE_SECONDS) as channel, cold.channel(servers.PATIENCE_SECONDS) as other:
         channel.open(kv.WATCH, field(1, watch))
         assert channel.message()[3] == [1]  # created
-        if not is_late:
-            change(other)
         found = []
-        while len(found) < OVERWRITTEN:
-            found += [kv.h2c.parse(event) for event in channel.message().get(11, [])]
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:  # raftd drops a client that reads nothing for 20 s
+            changing = None if is_late else pool.submit(change, other)
+            while len(found) < OVERWRITTEN:
+                found += [kv.h2c.parse(event) for event in channel.message().get(11, [])]
+        assert is_late or changing.result()
     assert read_from_disk(cold) - read_before >= OVERWRITTEN * LONG // 2
     assert waits_of_loop(cold) - before < FEW_WAITS
     return found
