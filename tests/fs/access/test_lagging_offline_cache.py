@@ -85,6 +85,19 @@ def during_outage(link, mount, clock, call, heals=True):
     return calling.result()
 
 
+@contextlib.contextmanager
+def unfinished_download(link, mount, keys, clock):
+    """The mount misses events. It downloads its offline cache again during the block, and the link breaks before that has ended."""
+    break_link(link)
+    keys.compact(keys.put(b"missed", b""))
+    with link.holding("KV/Range"):
+        link.passes, link.is_refusing = None, False
+        wait_until("the mount has noticed the gap", lambda: "mount.events_missed" in mount.log() or clock.advance(0.1))
+        wait_until("the download has begun", lambda: link.calls[-1].endswith("KV/Range") or clock.advance(0.1))
+        yield
+        break_link(link)
+
+
 def test_a_local_chmod_shows_no_earlier_secret(link, lagging, there, clock):
     assert read(lagging.at("private")) == b"secret\n"
     write(there.at("private"), b"hello")
@@ -100,17 +113,11 @@ def test_a_chmod_shows_no_earlier_secret_after_a_gap(link, lagging, there, keys,
         write(there.at("private"), b"hello")
         if is_local:
             os.chmod(lagging.at("private"), 0o644)
-    break_link(link)
-    keys.compact(keys.put(b"missed", b""))
-    with link.holding("KV/Range"):
-        link.passes, link.is_refusing = None, False
-        wait_until("the mount has noticed the gap", lambda: "mount.events_missed" in lagging.log() or clock.advance(0.1))
-        wait_until("the download has begun", lambda: link.calls[-1].endswith("KV/Range") or clock.advance(0.1))
+    with unfinished_download(link, lagging, keys, clock):
         if not is_local:
             assert read(lagging.at("public")) == b"hello\n"
             sh("chmod 644 private; echo later >public", cwd=there.path)
             wait_until("the events have arrived", lambda: read(lagging.at("public")) == b"later\n")
-        break_link(link)
     assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat private"))
 
 
@@ -120,16 +127,10 @@ def test_a_secret_does_not_get_the_mode_from_before_a_gap(link, lagging, there, 
         keys.put(b"earlier", b"")  # so the mount reads the mode at a revision that its offline cache lacks
         assert read(lagging.at("public")) == b"hello\n"
         os.chmod(there.at("public"), 0o600)
-    break_link(link)
-    keys.compact(keys.put(b"missed", b""))
-    with link.holding("KV/Range"):
-        link.passes, link.is_refusing = None, False
-        wait_until("the mount has noticed the gap", lambda: "mount.events_missed" in lagging.log() or clock.advance(0.1))
-        wait_until("the download has begun", lambda: link.calls[-1].endswith("KV/Range") or clock.advance(0.1))
+    with unfinished_download(link, lagging, keys, clock):
         assert not os.path.exists(lagging.at("d/later"))
         sh("echo secret >public; touch d/later", cwd=there.path)
         wait_until("the events have arrived", lambda: os.path.exists(lagging.at("d/later")))
-        break_link(link)
     assert "secret" not in during_outage(link, lagging, clock, lambda: run_as_user(lagging, "cat public"), heals=False)
 
 
