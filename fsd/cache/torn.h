@@ -44,7 +44,7 @@ bool torn_needs_past_attributes(const struct op *op);
 bool torn_request_progress(struct fs *fs);
 /*
  * Call it before an inode takes op's response. If the offline cache has responded with the whole revision before the one that tore the
- * inode, and no program has seen the newer one, the inode forgets it.
+ * inode, and no program has seen the newer one, the inode forgets it. For attributes, offline_reads_reject_file() has checked that.
  */
 void torn_rewind(const struct op *op, struct ino *i, const Mvccpb__KeyValue *file, const Mvccpb__KeyValue *attributes);
 /*

@@ -13,6 +13,7 @@ import h2c
 import kv
 import programs
 import pytest
+import raftctl
 import servers
 from access.half_watch import EVENTS, HalfWatch
 from access.local_users import USER, run_as_user
@@ -369,6 +370,31 @@ def test_a_file_that_nobody_has_read_since_its_change_stays_readable(torn, clock
     assert call(mount.at("f")) == previous
     heal(link, mount, clock)
     assert read(mount.at("f")) == b"new"
+
+
+@pytest.mark.parametrize("is_open", [False, True], ids=["closed", "open"])
+@pytest.mark.parametrize("content", [b"hello\n", b"secret"], ids=["chmod", "publication"])
+def test_a_file_stays_readable_if_only_its_new_mode_has_arrived(store, prefix, link, lagging_after, clock, tmp_path_factory, content, is_open):
+    mount, source = lagging_after("mkdir d; echo hello >d/f; chmod 644 d/f"), tmp_path_factory.mktemp("source")
+    source.chmod(0o755)
+    write(source / "f", content)
+    (source / "f").chmod(0o600)
+
+    def show():
+        return read(mount.at("d/f")), os.stat(mount.at("d/f")).st_mode & 0o777
+
+    with contextlib.ExitStack() as files:
+        with clock.slowed(SLOWDOWN):
+            assert read(mount.at("d/f")) == b"hello\n"
+            if is_open:
+                files.enter_context(open(mount.at("d/f"), "rb"))
+            link.passes = "attributes"
+            raftctl.run(store, "publish", source, f"{prefix}d")
+            wait_until("one event has passed", lambda: link.passed_events)
+            mount.pending()  # its response follows the event
+        assert during_outage(link, mount, clock, show) in ((b"hello\n", 0o644), (content, 0o600))
+        assert "Permission denied" in run_as_user(mount, "cat d/f")
+        assert show() == (content, 0o600)
 
 
 def test_a_stat_after_an_outage_has_the_new_size_of_a_file_that_is_still_open(torn, clock):
