@@ -86,6 +86,14 @@ void offline_reads_note_inode(struct fs *fs, const struct ino *i)
         offline_reads_note_file(fs, ino_key(i), find_inode_rev(fs, i));
 }
 
+void offline_reads_note_entry(struct fs *fs, const struct ino *i)
+{
+    if (i->view != VIEW_PLAIN || !torn_is(fs, i))
+        offline_reads_note_inode(fs, i);
+    else if (is_named_file(i))
+        note(fs, ino_key(i), (struct shown){.existed_rev = i->mod_rev});
+}
+
 void offline_reads_note_name(const struct op *op, const struct view *view, struct slice key, bool exists)
 {
     if (shows_current_tree(view))

@@ -16,6 +16,8 @@
 void offline_reads_note_file(struct fs *fs, struct slice key, int64_t rev);
 /* Records that the kernel gets this inode's attributes or content. */
 void offline_reads_note_inode(struct fs *fs, const struct ino *i);
+/* Records an entry of a lookup or a listing. That of a torn inode shows only its name: the kernel requests the attributes again before use. */
+void offline_reads_note_entry(struct fs *fs, const struct ino *i);
 /* Records whether op's response has the file or directory with this key, which may be empty. */
 void offline_reads_note_name(const struct op *op, const struct view *view, struct slice key, bool exists);
 /* Records that the first range of op's transaction has not found op->ino. */

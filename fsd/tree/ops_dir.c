@@ -193,7 +193,7 @@ static size_t add_entry(struct op *op, char *out, size_t room, const struct chil
     if (i) {
         e.ino = i->id;
         state_fill_attr(fs, i, &e.attr);
-        offline_reads_note_inode(fs, i);
+        offline_reads_note_entry(fs, i);
         if (i->known) {
             e.entry_timeout = fs_name_timeout(fs, i);
             e.attr_timeout = state_attr_timeout(fs, i);

@@ -347,7 +347,7 @@ def torn(request, mount_on, tmp_path, clock):
     """(link, mount, overwrite). The file f has been overwritten, on a store whose events do not say that its mode has stayed."""
     with servers.Node(programs.peer(request.param), tmp_path) as node, HalfWatch(node.client_port) as link:
         other = mount_on(node, "commit=close")  # each overwrite is one revision
-        sh("echo hello >f; chmod 640 f; touch lock other", cwd=other.path)
+        sh("echo hello >f; chmod 640 f; touch lock; printf old >other", cwd=other.path)
         mount = mount_on(None, f"keep={tmp_path}/kept", source=link.url, clock=clock)
         mount.wait_idle()
 
@@ -395,6 +395,30 @@ def test_a_file_stays_readable_if_only_its_new_mode_has_arrived(store, prefix, l
         assert during_outage(link, mount, clock, show) in ((b"hello\n", 0o644), (content, 0o600))
         assert "Permission denied" in run_as_user(mount, "cat d/f")
         assert show() == (content, 0o600)
+
+
+@pytest.mark.parametrize("command", ["ls d", "mkdir d/f"], ids=["listing", "lookup"])
+def test_a_torn_file_stays_readable_after_its_name_was_shown(link, there, lagging_after, clock, command):
+    mount = lagging_after("mkdir d; echo hello >d/f; chmod 644 d/f")
+    with clock.slowed(SLOWDOWN):
+        assert read(mount.at("d/f")) == b"hello\n"
+        link.passes = "attributes"
+        os.chmod(there.at("d/f"), 0o600)
+        wait_until("the event has passed", lambda: link.passed_events)
+        mount.pending()  # its response follows the event
+    found = during_outage(link, mount, clock, lambda: sh(f"{command} >&2; cat d/f; true", cwd=mount.path))
+    assert found.stdout == "hello\n", found.stderr
+    assert "Permission denied" in run_as_user(mount, "cat d/f")
+
+
+def test_a_file_that_is_overwritten_under_a_reader_stays_readable(torn, clock):
+    """The name gets a new inode, so the next open begins with a lookup."""
+    link, mount, overwrite = torn
+    with contextlib.ExitStack() as files:
+        with clock.slowed(SLOWDOWN):
+            files.enter_context(open(mount.at("other"), "rb"))
+            overwrite(b"new", "other")
+        assert during_outage(link, mount, clock, lambda: read(mount.at("other"))) in (b"old", b"new")
 
 
 def test_a_stat_after_an_outage_has_the_new_size_of_a_file_that_is_still_open(torn, clock):
