@@ -23,6 +23,19 @@ ORIGINS = ["mkdir", "etcd client"]
 QUICK_RESTARTS = ["mkdir-lock", "flock"]
 QUICK_CASES = [(name, "etcd client") for name in WORKLOADS if name not in QUICK_RESTARTS]
 ENDLESS = [name for name in WORKLOADS if name != "rm"]  # those that can run for any number of rounds
+SLOWDOWN = 10
+WRITERS_OF_REPLACED_FILES = ["rotate", "replace+echo"]  # such a write must follow its open within a second on the mount's clock
+
+
+@pytest.fixture
+def mount_clock(request, name):
+    """The clock of the workload's mounts. It is slowed if a busy machine could otherwise make a write too late."""
+    if name not in WRITERS_OF_REPLACED_FILES:
+        yield None
+        return
+    clock = request.getfixturevalue("clock")
+    with clock.slowed(SLOWDOWN):
+        yield clock
 
 
 def rounds_of(workload):
@@ -74,19 +87,19 @@ def test_on_a_local_disk(disk_path, tmp_path, name):
 
 
 @pytest.mark.parametrize(("name", "origin"), tiers.variants(itertools.product(WORKLOADS, ORIGINS), QUICK_CASES))
-def test_on_three_machines(store, mount_on, keys, tmp_path, name, origin):
+def test_on_three_machines(store, mount_on, mount_clock, keys, tmp_path, name, origin):
     put = None if origin == "mkdir" else lambda key, value: keys.put(key.encode(), value)
-    run = prepare(name, [mount_on(node) for node in store], tmp_path, put)
+    run = prepare(name, [mount_on(node, clock=mount_clock) for node in store], tmp_path, put)
     with run.running(rounds_of(run.workload)):
         pass
     judge(run)
 
 
 @pytest.mark.parametrize("name", tiers.variants(ENDLESS, QUICK_RESTARTS))
-def test_during_a_rolling_restart(raftd, mount_on, tmp_path, name):
+def test_during_a_rolling_restart(raftd, mount_on, mount_clock, tmp_path, name):
     with servers.Cluster(raftd, 3, tmp_path) as cluster, contextlib.ExitStack() as mounted:
         urls = [node.client_url for node in cluster]
-        mounts = [mount_on(node, source=",".join(urls[n:] + urls[:n])) for n, node in enumerate(cluster)]
+        mounts = [mount_on(node, source=",".join(urls[n:] + urls[:n]), clock=mount_clock) for n, node in enumerate(cluster)]
         for mount in mounts:
             mounted.callback(mount.close)
         run = prepare(name, mounts, tmp_path)
