@@ -38,6 +38,7 @@ from waiting import wait_until
 pass_deadline = publishing.pass_deadline  # a fixture
 
 LIMITS = ["--max-txn-ops=8", "--max-request-bytes=10000", "--bcrypt-cost=4"]
+PATIENT = ["--election-timeout=10000"]  # a leader hands over if it waits seven of these for a flush, and three members share the disk
 STAGE = b"\0stage:"
 COMMIT = "/raftfs.Tree/Commit"
 LEASE = "/etcdserverpb.Lease/"
@@ -368,7 +369,7 @@ def test_the_promised_sizes_are_published_and_reverted(raftd, disk_path, files, 
             (made / f"{i}").write_bytes(os.urandom(file_bytes))
         else:
             os.link(made / f"{i % 10}", made / f"{i}")
-    with servers.Cluster(raftd, 3, disk_path) as cluster:
+    with servers.Cluster(raftd, 3, disk_path, PATIENT) as cluster:
         servers.wait_version_raised(cluster)
         output = raftctl.run(cluster, "publish", made, "/app", CONFIRM)
         assert f": {files} changes" in output
