@@ -38,7 +38,7 @@ from waiting import wait_until
 pass_deadline = publishing.pass_deadline  # a fixture
 
 LIMITS = ["--max-txn-ops=8", "--max-request-bytes=10000", "--bcrypt-cost=4"]
-PATIENT = ["--election-timeout=10000"]  # a leader hands over if it waits seven of these for a flush, and three members share the disk
+PATIENT = ["--election-timeout=10000"]  # three members write to one disk, and a change of leader leaves a commit's outcome unknown
 STAGE = b"\0stage:"
 COMMIT = "/raftfs.Tree/Commit"
 LEASE = "/etcdserverpb.Lease/"
