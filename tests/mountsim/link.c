@@ -15,6 +15,7 @@
 #include "fskeys/request.h"
 #include "raftd/api/api.h"
 #include "tests/mountsim/etcd_requests.h"
+#include "tests/mountsim/history.h"
 #include "tests/mountsim/store.h"
 #include "tests/mountsim/world.h"
 
@@ -56,6 +57,7 @@ static struct {
     unsigned responses_left; /* until next_state; 0: no break is planned */
     int64_t failed_ns;       /* of the last cut, or the end of the last outage or long delay */
     int64_t up_ns;           /* when the link was last up, if it is not now */
+    int64_t restore_rev;     /* history_restore_rev() at the newest connection */
     bool is_prompt;
 } all;
 
@@ -315,10 +317,16 @@ int link_connect(void)
         close(*copy);
     *copy = dup(fds[1]);
     all.next_fd++;
+    all.restore_rev = history_restore_rev();
     grpc_server_accept(all.server, fds[1], NULL);
     TRACE("    the mount connects");
     world.activity++;
     return fds[0];
+}
+
+bool link_predates_restore(void)
+{
+    return all.restore_rev < history_restore_rev();
 }
 
 void link_cut(void)

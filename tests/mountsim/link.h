@@ -20,6 +20,8 @@ enum link_state {
 void link_start(void);
 /* Returns the mount's end of a new connection, or -1 if it is refused. */
 int link_connect(void);
+/* Returns whether the store was restored after the mount's newest connection. */
+bool link_predates_restore(void);
 void link_set_state(enum link_state state);
 enum link_state link_get_state(void);
 /* Returns whether the link has been down, or has delayed a message for long, at any moment since that time. */

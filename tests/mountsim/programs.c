@@ -11,6 +11,7 @@
 #include "common/cleanup.h"
 #include "tests/mountsim/contents.h"
 #include "tests/mountsim/faults.h"
+#include "tests/mountsim/link.h"
 #include "tests/mountsim/others.h"
 #include "tests/mountsim/rules.h"
 #include "tests/mountsim/syscalls.h"
@@ -350,6 +351,7 @@ static void work_under_file_lock(struct shell *sh, enum lock_kind kind)
 {
     struct caller waiter = sh->self;
     unsigned noticed_restores = world.noticed_restores;
+    int64_t held_rev;
     struct open_file f;
     int error = sys_open(&sh->self, path_rows[PATH_LOCK].path, O_RDWR, 0, &f);
 
@@ -360,10 +362,11 @@ static void work_under_file_lock(struct shell *sh, enum lock_kind kind)
     if (draw_chance(20))
         task_sleep(draw_time_ns(NS_PER_MS, LOCK_WAIT_NS));
     waiter.signal_ns = world.now_ns + LOCK_WAIT_NS;
+    held_rev = others_release_rev(kind);
     error = sys_lock(&waiter, &f, kind == LOCK_FLOCK, true);
     if (!error) {
-        int64_t held_rev = others_release_rev(kind);
-
+        if (!link_predates_restore()) /* otherwise the grant came before the restore */
+            held_rev = others_release_rev(kind);
         if (noticed_restores == world.noticed_restores) /* otherwise the file counts as replaced (posix-differences.md) */
             read_locked_file(sh, &f, held_rev);
         work_as_holder(sh, held_rev);
