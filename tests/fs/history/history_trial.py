@@ -7,6 +7,7 @@ mount and offline cache must converge. A seed fixes the options, the changes and
 
 import collections
 import contextlib
+import functools
 import itertools
 import os
 import pathlib
@@ -21,6 +22,7 @@ import history_readers as calls
 import history_writers as writers
 import kv
 import mounts
+import scraping
 import servers
 import tiers
 from conftest import meanwhile
@@ -66,6 +68,11 @@ def draw_habits(generator, options, is_apart):
 
 def can_unshare():
     return subprocess.run(["unshare", "--pid", "--fork", "true"], capture_output=True, check=False).returncode == 0
+
+
+def is_up_to_date(mount):
+    """Returns whether the watch reaches the revision that the store had during this call."""
+    return scraping.Metrics(pathlib.Path(mount.at(".status/metrics.prom")).read_text())("raftfs_up_to_date") == 1
 
 
 def identity(path):
@@ -201,9 +208,10 @@ class Trial(contextlib.ExitStack):
             observer.link.heal()
 
     def _reconnect(self, _):
-        """Waits for the watches, so that the next changes reach them as events."""
+        """Waits for the watches, so that the next changes reach them as events. Beside writers, a watch may never be idle."""
         self._heal()
-        wait_until("the watches resume", lambda: not any({"quorum", "watch"} & observer.mount.pending() for observer in self._observers))
+        for observer in self._observers:
+            wait_until(f"the watch of {observer.name} resumes", functools.partial(is_up_to_date, observer.mount))
 
     def _compact(self, _):
         self._record_history()
