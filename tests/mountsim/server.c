@@ -50,6 +50,7 @@ static void configure(void *arg, struct node_options *o)
 
     o->cluster_id = s->options.cluster_id;
     o->member_id = s->options.member_id;
+    o->random_seed += o->member_id - LEADER_ID; /* members with one seed choose the same lease IDs */
     o->now_ns = world.now_ns;
     o->tick_ns = SERVER_TICK_NS;
     o->message_bytes_max = RAFT_MESSAGE_BYTES_MAX;
