@@ -88,11 +88,11 @@ class History:
         """Returns whether a directory at or above the path was removed, moved or replaced after that revision."""
         return bool(path) and (self._replaced.get(path, 0) > floor or self.has_lost_directory(path.rpartition("/")[0], floor))
 
-    def was_public_while_empty(self, path, floor, content):
-        """Returns whether a revision after the floor gave this content to an empty file that every user could open."""
+    def has_overwritten(self, path, floor, content, **facts):
+        """Returns whether a revision after the floor wrote this content into a file that had these facts."""
         for (_, before), (revision, after) in itertools.pairwise(self.versions(path)):
             if revision > floor and after.get("content") == content:
-                return has_facts(before, {"size": 0, "is_public": True, "identity": after["identity"]})
+                return has_facts(before, {**facts, "identity": after["identity"]})
         return False
 
     def objection(self, answer):
