@@ -39,6 +39,7 @@ PKG_CHECK_MODULES([CMOCKA], [cmocka >= 1.1], [have_cmocka=yes],
     [have_cmocka=no; AC_MSG_WARN([cmocka is missing (Debian: libcmocka-dev): make check builds no unit tests])])
 AM_CONDITIONAL([HAVE_CMOCKA], [test "$have_cmocka" = yes])
 AC_CHECK_HEADERS([uthash.h], [], [AC_MSG_ERROR([uthash.h is missing: run scripts/install-deps])])
+RAFTFS_C_STANDARD
 RAFTFS_WARNINGS_AND_HARDENING
 RAFTFS_SANITIZER
 RAFTFS_LINK_TIME_OPTIMISATION
@@ -50,7 +51,7 @@ RAFTFS_MOUNT_HELPER
 RAFTFS_PLANTED_BUGS
 
 # make does not notice changed flags, but every object depends on config.h.
-flags_checksum=`echo "$CC $CPPFLAGS $CFLAGS $LDFLAGS $LIBS $WARN_CFLAGS $HARD_CFLAGS $HARD_LDFLAGS $SAN_CFLAGS $LTO_FLAGS" | cksum`
+flags_checksum=`echo "$CC $CPPFLAGS $CFLAGS $LDFLAGS $LIBS $STD_CFLAGS $WARN_CFLAGS $HARD_CFLAGS $HARD_LDFLAGS $SAN_CFLAGS $LTO_FLAGS" | cksum`
 AC_DEFINE_UNQUOTED([BUILD_FLAGS_CHECKSUM], ["$flags_checksum"], [Changes with the compiler and its flags, so that make recompiles everything.])
 
 # scripts/build --quick passes this variable. Any other run of configure removes the mark, because its options are the user's own.

@@ -15,6 +15,13 @@ AC_DEFUN([RAFTFS_TRY_CFLAG], [
   AS_VAR_POPDEF([cache])
 ])
 
+# The sources are C23. Debian 12's compilers, which build the packages, know only its draft name.
+AC_DEFUN([RAFTFS_C_STANDARD], [
+  STD_CFLAGS=
+  RAFTFS_TRY_CFLAG([-std=gnu23], [STD_CFLAGS])
+  AC_SUBST([STD_CFLAGS], [${STD_CFLAGS:--std=gnu2x}])
+])
+
 # Locals that nobody initialised are zero and not what the stack held. clang before 16 wants to be told twice.
 AC_DEFUN([RAFTFS_TRY_ZERO_INIT], [
   raftfs_zero=

@@ -58,7 +58,7 @@ if BUILD_LLHTTP
 noinst_LIBRARIES += libllhttp.a
 llhttp_libs = libllhttp.a
 nodist_libllhttp_a_SOURCES = llhttp/api.c llhttp/http.c llhttp/llhttp.c
-libllhttp_a_CFLAGS = -std=gnu11 $(HARD_CFLAGS) $(SAN_CFLAGS)
+libllhttp_a_CFLAGS = $(STD_CFLAGS) $(HARD_CFLAGS) $(SAN_CFLAGS)
 CLEANFILES += $(nodist_libllhttp_a_SOURCES)
 llhttp/api.c llhttp/http.c llhttp/llhttp.c: llhttp/%: $(LLHTTP_SOURCE_DIR)/%
 	$(AM_V_GEN)$(MKDIR_P) llhttp && cp $< $@

@@ -33,7 +33,7 @@ libproto_a_SOURCES = proto/arena.c proto/arena.h proto/attributes.c proto/attrib
 	proto/host_report.c proto/host_report.h proto/json_fields.c proto/json_fields.h proto/tree_version.h \
 	proto/problem_set.c proto/problem_set.h proto/problems.c proto/problems.h
 # What the generator writes is not held to our warnings.
-libproto_generated_a_CFLAGS = -std=gnu11 -pthread $(HARD_CFLAGS) $(SAN_CFLAGS)
+libproto_generated_a_CFLAGS = $(STD_CFLAGS) -pthread $(HARD_CFLAGS) $(SAN_CFLAGS)
 
 BUILT_SOURCES += $(PROTO_FILES:.proto=.pb-c.h)
 CLEANFILES += $(PROTO_FILES:.proto=.pb-c.c) $(PROTO_FILES:.proto=.pb-c.h)

@@ -143,7 +143,7 @@ def compile_minfuse(directory):
     program = os.path.join(directory, "minfuse")
     flags = subprocess.run(["pkg-config", "--cflags", "--libs", "fuse3"], capture_output=True, text=True, check=True).stdout.split()
     compiler = os.environ.get("CC", "gcc").split()
-    subprocess.run([*compiler, "-std=gnu11", "-O2", "-Wall", "-Wextra", str(source), "-o", program, *flags], check=True)
+    subprocess.run([*compiler, "-std=gnu2x", "-O2", "-Wall", "-Wextra", str(source), "-o", program, *flags], check=True)
     return program
 
 
