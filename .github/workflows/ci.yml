@@ -12,7 +12,7 @@ jobs:
     timeout-minutes: 90
     container:
       # Debian 12 for the linters, and Go to build etcd. The tests mount FUSE and create namespaces.
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     env: # the checkout belongs to another user than root
       GIT_CONFIG_COUNT: 1

@@ -15,7 +15,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 180 # with the builds, and the trial that starts last
     container: # as in ci.yml
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     env:
       GIT_CONFIG_COUNT: 1
