@@ -18,7 +18,7 @@ dist_man_MANS =
 dist_noinst_SCRIPTS =
 BUILT_SOURCES =
 CLEANFILES =
-EXTRA_DIST = README.md ARCHITECTURE.md HACKING.md NEWS COPYING .ci/run .clang-format .clang-tidy .editorconfig ruff.toml
+EXTRA_DIST = README.md ARCHITECTURE.md HACKING.md NEWS COPYING .ci/run .clang-format .clang-tidy .editorconfig .python-version ruff.toml
 EXTRA_DIST += CONTRIBUTING.md SECURITY.md .ci/allowed-skips .github/workflows/ci.yml .github/workflows/release.yml \
 	.github/workflows/soak.yml
 EXTRA_DIST += ctl/README.md fsd/README.md mvcc/README.md net/README.md raftd/README.md

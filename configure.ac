@@ -20,6 +20,8 @@ AC_CHECK_PROGS([PROTOC_GEN_C], [protoc-gen-c])
 AC_CHECK_PROGS([PROTOC_C], [${PROTOC_GEN_C:+protoc} protoc-c])
 AS_IF([test -z "$PROTOC_C"], [AC_MSG_ERROR([the compiler of protobuf-c is missing: run scripts/install-deps])])
 AC_CHECK_PROGS([PYTHON], [python3])
+dnl A version manager's wrapper would delay the start of every test.
+AS_IF([test -n "$PYTHON"], [PYTHON=`$PYTHON -c 'import sys; print(sys.executable)'`])
 
 PKG_PROG_PKG_CONFIG([0.29])
 PKG_CHECK_MODULES([EVENT], [libevent_core >= 2.1.12])
