@@ -16,10 +16,13 @@ AC_DEFUN([RAFTFS_TRY_CFLAG], [
 ])
 
 # The sources are C23. Debian 12's compilers, which build the packages, know only its draft name.
+# Since GCC 15, {0} clears only the first member of a union. protobuf-c initializes a oneof in that way, and then frees a longer member.
 AC_DEFUN([RAFTFS_C_STANDARD], [
   STD_CFLAGS=
   RAFTFS_TRY_CFLAG([-std=gnu23], [STD_CFLAGS])
-  AC_SUBST([STD_CFLAGS], [${STD_CFLAGS:--std=gnu2x}])
+  STD_CFLAGS=${STD_CFLAGS:--std=gnu2x}
+  RAFTFS_TRY_CFLAG([-fzero-init-padding-bits=unions], [STD_CFLAGS])
+  AC_SUBST([STD_CFLAGS])
 ])
 
 # Locals that nobody initialised are zero and not what the stack held. clang before 16 wants to be told twice.
