@@ -15,8 +15,9 @@ TODAYS_FILES = [
     "tests/peers/preload.py",
     "tests/peers/bin/systemctl",
     "tests/sync/failing_writes.c",
-    # This must work with the machine's version of pytest.
+    # These must work with the machine's versions of Python and pytest.
     "tests/run-pytest",
+    "tests/peers/sitecustomize.py",
 ]
 EXCEPTION_PATIENCE_SECONDS = 30  # a case that is expected to fail often waits for a condition that never holds
 
