@@ -2,12 +2,12 @@
 # The compiler flags of the whole project. Hardening is on unless it is switched off; warnings as errors
 # and each sanitizer build are one configure option.
 
-# RAFTFS_TRY_CFLAG(FLAG, VARIABLE): append FLAG to VARIABLE if the compiler takes it without a warning.
+# RAFTFS_TRY_CFLAG(FLAG, VARIABLE, [STRICTNESS = -Werror]): append FLAG to VARIABLE if the compiler takes it without a warning.
 AC_DEFUN([RAFTFS_TRY_CFLAG], [
   AS_VAR_PUSHDEF([cache], [raftfs_cv_cflag_$1])
   AC_CACHE_CHECK([whether $CC takes $1], [cache], [
     raftfs_saved=$CFLAGS
-    CFLAGS="$CFLAGS -Werror $1"
+    CFLAGS="$CFLAGS m4_default([$3], [-Werror]) $1"
     AC_LINK_IFELSE([AC_LANG_PROGRAM([#include <stdlib.h>], [])], [AS_VAR_SET([cache], [yes])], [AS_VAR_SET([cache], [no])])
     CFLAGS=$raftfs_saved
   ])
@@ -17,11 +17,12 @@ AC_DEFUN([RAFTFS_TRY_CFLAG], [
 
 # The sources are C23. Debian 12's compilers, which build the packages, know only its draft name.
 # Since GCC 15, {0} clears only the first member of a union. protobuf-c initializes a oneof in that way, and then frees a longer member.
+# So a warning that the user's flags cause must not fail the test for that option.
 AC_DEFUN([RAFTFS_C_STANDARD], [
   STD_CFLAGS=
   RAFTFS_TRY_CFLAG([-std=gnu23], [STD_CFLAGS])
   STD_CFLAGS=${STD_CFLAGS:--std=gnu2x}
-  RAFTFS_TRY_CFLAG([-fzero-init-padding-bits=unions], [STD_CFLAGS])
+  RAFTFS_TRY_CFLAG([-fzero-init-padding-bits=unions], [STD_CFLAGS], [-w])
   AC_SUBST([STD_CFLAGS])
 ])
 
@@ -76,6 +77,10 @@ AC_DEFUN([RAFTFS_WARNINGS_AND_HARDENING], [
     [AS_HELP_STRING([--enable-werror], [warnings stop the build, as in CI])], [], [enable_werror=no])
   AC_ARG_ENABLE([hardening],
     [AS_HELP_STRING([--disable-hardening], [leave the hardening flags out])], [], [enable_hardening=yes])
+  raftfs_werror=
+  RAFTFS_TRY_CFLAG([-Werror], [raftfs_werror])
+  AS_IF([test -z "$raftfs_werror"],
+    [AC_MSG_WARN([CFLAGS or CPPFLAGS cause a compiler warning (see config.log); correct them, or the build lacks the hardening flags])])
   WARN_CFLAGS=
   m4_foreach_w([flag], [-Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith
     -Wcast-qual -Wwrite-strings -Wvla -Wformat=2 -Wundef -Wunused-result],

@@ -31,6 +31,24 @@ expect_refusal __SIZEOF_POINTER__ 4
 expect_refusal __GLIBC__ 0
 expect_refusal __GLIBC_MINOR__ 33
 
+# A macro that is defined twice causes a warning with every compiler. protobuf-c still needs {0} to clear a whole union.
+mkdir warned
+(cd warned && ../source/configure --quiet --disable-dependency-tracking CPPFLAGS='-DTWICE=1 -DTWICE=2') >out 2>&1 || fail "configure fails"
+grep -q 'WARNING: .*lacks the hardening flags' out || fail "configure drops the hardening flags silently"
+cat >warned/cleared.c <<'END'
+#include <string.h>
+int main(void)
+{
+    union { char first; long longer; } u;
+    memset(&u, 0xff, sizeof u);
+    u = (__typeof__(u)){0};
+    return u.longer != 0;
+}
+END
+# shellcheck disable=SC2016 # make expands them
+printf 'cleared: cleared.c\n\t$(CC) $(STD_CFLAGS) -O0 -o $@ $<\n' | make -C warned -f Makefile -f - cleared >out 2>&1 || fail "make fails"
+warned/cleared || fail "with flags that cause a warning, {0} clears only a part of a union"
+
 mkdir -p bin m4 scripts build/fsd
 cp "$src/scripts/try" "$src/scripts/build" "$src/scripts/quick.sh" scripts
 touch configure.ac m4/none.m4
