@@ -55,6 +55,7 @@ static const struct {
 } local_causes[] = {
     {EACCES, "a file mode or the owner of a lease denies the access", "check the modes and owners, or use the lease's own user"},
     {EAGAIN, "too many calls are in progress, or other clients kept changing the file", "retry"},
+    {EBUSY, "a write to a file that the rename would move has not been committed", "repeat the rename when that write has ended"},
     {EFBIG, "the file exceeds the size limit for a value", "split the file; the store's --max-request-bytes is the limit"},
     {EINTR, "a signal interrupted the call while it was waiting", "check .status/health, and retry"},
     {EPERM, "raftfs does not support this change, or the caller is not the owner", "see EPERM under ERRORS in raftfs(8)"},

@@ -601,7 +601,7 @@ struct op *op_with_turn(const struct fs *fs, struct slice key)
 
 void op_take_turn(struct op *op, struct slice key, op_go_fn go)
 {
-    struct name_lock *l = name_lock_find(&op->fs->ops->names, key);
+    struct name_lock *l = op_find_lock(op, key);
 
     if (!l)
         op->wait.locked[op->wait.locked[0] != NULL] = name_lock_new(&op->fs->ops->names, key, op);

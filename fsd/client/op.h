@@ -67,6 +67,7 @@ struct op_wait {
     bool pauses, runs, listens; /* on a timer; in fs->ops->runnable; in fs->ops->listeners */
     bool for_closing;           /* the pause ends early when a closing commit ends (closing.h) */
     bool awaits_invalidation;   /* in fs->ops->untold, until this notice is delivered */
+    bool passes_drain;          /* a commit that must end before the rename of its directory (name_lock.h) */
     uint64_t notice;
     unsigned invalidation_steps; /* timer periods spent waiting for that notice */
 };
@@ -263,6 +264,14 @@ static inline bool op_retries_future_rev(struct op *op, enum status st)
  * taken from op->ino. The caller then repeats its read.
  */
 bool op_is_behind(struct op *op, const struct view *view, const Etcdserverpb__ResponseHeader *h);
+
+/* Returns the lock that op_take_turn() would wait for or has, or NULL. A rename waits for the ops that have a turn, so those go on. */
+static inline struct name_lock *op_find_lock(const struct op *op, struct slice key)
+{
+    const struct name_locks *names = &op->fs->ops->names;
+
+    return op->wait.locked[0] || op->wait.passes_drain ? name_lock_find(names, key) : name_lock_find_for_new_work(names, key);
+}
 
 static inline int32_t op_pid(const struct op *op)
 {

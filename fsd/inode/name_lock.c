@@ -12,33 +12,51 @@ static bool is_above(const struct name_lock *l, struct slice key)
     return key.len > l->key_len && key.data[l->key_len] == '/' && slice_has_prefix(key, name_lock_key(l));
 }
 
+static struct name_lock *find_above(const struct name_locks *all, struct slice key, enum name_lock_scope scope)
+{
+    struct name_lock *l;
+
+    LIST_FOREACH (l, &all->trees, tree)
+        if (l->scope == scope && is_above(l, key))
+            return l;
+    return NULL;
+}
+
 struct name_lock *name_lock_find(const struct name_locks *all, struct slice key)
 {
     const void *bytes = key.len ? (const void *)key.data : ""; /* memcmp(3) takes no NULL, whatever the length */
     struct name_lock *l;
 
     HASH_FIND(hh, all->by_key, bytes, key.len, l);
-    if (l)
-        return l;
-    LIST_FOREACH (l, &all->trees, tree)
-        if (is_above(l, key))
-            return l;
-    return NULL;
+    return l ? l : find_above(all, key, COVERS_TREE);
+}
+
+struct name_lock *name_lock_find_for_new_work(const struct name_locks *all, struct slice key)
+{
+    struct name_lock *draining = find_above(all, key, DRAINS_TREE);
+
+    return draining ? draining : name_lock_find(all, key);
+}
+
+void name_lock_drain(struct name_locks *all, struct name_lock *l)
+{
+    if (l->scope == LOCKS_KEY)
+        LIST_INSERT_HEAD(&all->trees, l, tree);
+    l->scope = DRAINS_TREE;
 }
 
 void name_lock_widen(struct name_locks *all, struct name_lock *l, int64_t unmoved_rev)
 {
-    if (!l->covers_tree)
-        LIST_INSERT_HEAD(&all->trees, l, tree);
-    l->covers_tree = true;
+    name_lock_drain(all, l);
+    l->scope = COVERS_TREE;
     l->unmoved_rev = unmoved_rev;
 }
 
 void name_lock_narrow(struct name_lock *l)
 {
-    if (l->covers_tree)
+    if (l->scope != LOCKS_KEY)
         LIST_REMOVE(l, tree);
-    l->covers_tree = false;
+    l->scope = LOCKS_KEY;
 }
 
 struct name_lock *name_lock_new(struct name_locks *all, struct slice key, struct op *owner)

@@ -6,6 +6,7 @@
 void closing_begin(struct op *op)
 {
     op->closing_until_ns = loop_now_ns(op->fs->loop) + CLOSING_WAIT_NS_MAX;
+    op->wait.passes_drain = true; /* close(2) has returned */
     op->fs->ops->closings++;
 }
 

@@ -319,7 +319,7 @@ void rename_again(struct op *op)
 {
     if (op->attempts++ >= ATTEMPTS_MAX || conflict_is_hopeless(op))
         op_fail(op, EAGAIN);
-    else if (name_lock_find(&op->fs->ops->names, buf_slice(&op->key))->covers_tree)
+    else if (name_lock_find(&op->fs->ops->names, buf_slice(&op->key))->scope != LOCKS_KEY)
         yield_tree(op);
     else if (conflict_pauses(op, rename_read))
         release_watch(op);

@@ -23,39 +23,68 @@ static bool is_below(const struct op *op, struct slice key)
     return rename_exchanges(op) && buf_len(&m->to_end) && slice_has_prefix(key, buf_slice(&m->to_end));
 }
 
-/* Starts committing new files in the directory, and returns whether any commit is running there. The move would lose such a write. */
-static bool has_work_below(const struct op *op)
+static void commit_new_files(const struct op *op)
 {
     struct fs *fs = op->fs;
     struct file *f, *next;
-    struct name_lock *l, *after;
 
     HASH_ITER (by_key, fs->table.files.named, f, next) {
         if (is_below(op, file_key(f)) && file_needs_commit(f) && !op_with_turn(fs, file_key(f))) {
             struct op *make = op_new(fs, NULL, "rename");
+            make->wait.passes_drain = true;
             op_set_file(make, f);
             publish(make, op_fail);
         }
     }
-    HASH_ITER (hh, fs->ops->names.by_key, l, after)
+}
+
+/* Returns whether any change is running in the directory. The move would lose such a write. */
+static bool has_work_below(const struct op *op)
+{
+    struct name_lock *l, *next;
+
+    HASH_ITER (hh, op->fs->ops->names.by_key, l, next)
         if (l->owner != op && is_below(op, name_lock_key(l)))
             return true;
     return false;
 }
 
-/* Blocks writes in the directory until its files have their new keys. Returns false if a write is in progress. */
-static bool lock_files_below(struct op *op)
+/* The calls that wait for the rename keep a whole default timeout for themselves, because it may use up its own. */
+static void drain(struct fs *fs, struct slice name)
+{
+    struct name_lock *l = name_lock_find(&fs->ops->names, name);
+    struct op *waiter;
+
+    name_lock_drain(&fs->ops->names, l);
+    TAILQ_FOREACH (waiter, &l->waiters, wait.turn)
+        if (waiter->idle_timeout_ns)
+            waiter->deadline_ns = loop_now_ns(fs->loop) + waiter->idle_timeout_ns;
+}
+
+/* Makes new work in the directory wait, and reads both names again when the running work has ended. */
+static void await_work_below(struct op *op)
+{
+    if (!has_work_below(op)) {
+        rename_read(op);
+        return;
+    }
+    drain(op->fs, buf_slice(&op->key));
+    if (rename_exchanges(op))
+        drain(op->fs, buf_slice(&rename_of(op)->to));
+    if (!op_pause(op, await_work_below))
+        op_fail(op, EBUSY); /* after EXDEV, mv(1) would copy and then remove files that are being written */
+}
+
+/* Blocks writes in the directory until its files have their new keys. */
+static void lock_files_below(struct op *op)
 {
     struct name_locks *names = &op->fs->ops->names;
 
-    if (has_work_below(op))
-        return false;
     if (PLANTED(exchange_overtakes_call))
-        return true;
+        return;
     name_lock_widen(names, name_lock_find(names, buf_slice(&op->key)), op->rev);
     if (rename_exchanges(op))
         name_lock_widen(names, name_lock_find(names, buf_slice(&rename_of(op)->to)), op->rev);
-    return true;
 }
 
 /* ---- the move request ---- */
@@ -128,11 +157,12 @@ void rename_tree(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyV
         op_fail(op, EXDEV); /* the key is the marker of its parent directory */
         return;
     }
-    if (!lock_files_below(op)) {
-        if (!op_pause(op, rename_read))
-            op_fail(op, EXDEV);
+    commit_new_files(op);
+    if (has_work_below(op)) {
+        await_work_below(op);
         return;
     }
+    lock_files_below(op);
     op->call.pause_ns = 0;
     buf_clear(&op->request);
     if_unchanged(op, from);

@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import os
 import pathlib
+import threading
 
 from conftest import read, wait_until
 
@@ -27,6 +28,28 @@ def is_in_fuse_request(thread_id):
     if b"set_signals" in function:  # User-Mode Linux names it for every waiting thread
         return b"request_wait_answer" in read(f"/proc/self/task/{thread_id}/stack")
     return function.startswith((b"request_wait_answer", b"fuse"))
+
+
+def stays_blocked(mount, thread_id):
+    """Returns whether the mount has read the thread's FUSE request, and has not replied."""
+
+    def switches():
+        return [line for line in read(f"/proc/self/task/{thread_id}/status").splitlines() if b"ctxt_switches" in line]
+
+    before = switches()
+    return is_in_fuse_request(thread_id) and mount.counters() and is_in_fuse_request(thread_id) and switches() == before
+
+
+def start(pool, mount, call, *arguments):
+    """Runs the call in the pool's only thread, until it returns or waits."""
+    thread_id = pool.submit(threading.get_native_id).result()
+    calling = pool.submit(call, *arguments)
+    wait_until("the call returns or waits", lambda: calling.done() or stays_blocked(mount, thread_id))
+    return calling
+
+
+def one_thread():
+    return concurrent.futures.ThreadPoolExecutor(1)
 
 
 @contextlib.contextmanager

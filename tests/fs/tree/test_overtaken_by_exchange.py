@@ -2,18 +2,16 @@
 # ruff: noqa: F811
 """A call inside a directory stays there, although this mount renames or exchanges that directory during the call."""
 
-import concurrent.futures
 import contextlib
 import os
 import stat
-import threading
 
 import pytest
 from call_counts import CountingProxy
 from conftest import read, refusal, sh, wait_until, write
 from file_calls import exchange
 from late_events import keys, opened, other, proxy  # noqa: F401
-from stalls import is_in_fuse_request
+from stalls import one_thread, start
 
 
 def exchange_d(mount):
@@ -22,28 +20,6 @@ def exchange_d(mount):
 
 def rename_d(mount):
     os.rename(mount.at("d"), mount.at("z"))
-
-
-def stays_blocked(mount, thread_id):
-    """Returns whether the mount has read the thread's FUSE request, and has not replied."""
-
-    def switches():
-        return [line for line in read(f"/proc/self/task/{thread_id}/status").splitlines() if b"ctxt_switches" in line]
-
-    before = switches()
-    return is_in_fuse_request(thread_id) and mount.counters() and is_in_fuse_request(thread_id) and switches() == before
-
-
-def start(pool, mount, call, fd):
-    """Runs call(fd) in the pool's only thread, until it returns or waits."""
-    thread_id = pool.submit(threading.get_native_id).result()
-    calling = pool.submit(call, fd)
-    wait_until("the call returns or waits", lambda: calling.done() or stays_blocked(mount, thread_id))
-    return calling
-
-
-def one_thread():
-    return concurrent.futures.ThreadPoolExecutor(1)
 
 
 def overtake(proxy, mount, call, move=exchange_d):
