@@ -371,6 +371,7 @@ static void on_answer(void *arg, enum status st, struct slice message, struct sl
 
     op->call.rpc = NULL;
     loop_timer_cancel(fs->loop, &op->call.timer);
+    store_note_result(fs, st, !op->call.repeatable);
     if (is_worth_repeating(op, st)) {
         if (++op->call.retries == EXTENDED_RETRIES_MAX) { /* its own transfers must not keep a rejected call alive */
             op->deadline_ns = op_expiry_ns(op);

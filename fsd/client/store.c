@@ -24,6 +24,14 @@ bool store_may_recover(enum status st)
     return status_errno(st) == ETIMEDOUT || status_errno(st) == EHOSTUNREACH || st == ST_NOT_FOR_LEARNER;
 }
 
+void store_note_result(struct fs *fs, enum status st, bool is_write)
+{
+    if (store_may_recover(st) || st == ST_NO_SPACE)
+        fs->store->may_refuse_writes = true;
+    else if (st == ST_OK && is_write)
+        fs->store->may_refuse_writes = false;
+}
+
 bool store_may_fail_over(const struct fs *fs, enum status st)
 {
     unsigned count, current;

@@ -21,6 +21,7 @@ struct store_state {
     int64_t fresh_ns;                          /* wall clock time at which plain reads were last known to be up to date */
     bool reports_sizes;                        /* the store reports the size of a value that it omits, as raftd does */
     bool is_stale;                             /* -o max_staleness is exceeded, so nothing is cached */
+    bool may_refuse_writes;                    /* a request has met an outage or a full store, and no write has succeeded since */
     bool is_limited;                           /* the store user may not read all keys of the mount */
     const struct key_permissions *permissions; /* the store user's key permissions; NULL if unknown */
     struct restore_check past;
@@ -35,6 +36,8 @@ bool fs_is_top(const struct fs *fs, const struct ino *dir);
 
 /* Returns whether waiting may help: the store is unreachable or has no quorum, or the member is a learner. */
 bool store_may_recover(enum status st);
+/* Records what a request's result shows about the store's ability to take writes. */
+void store_note_result(struct fs *fs, enum status st, bool is_write);
 /* Returns whether the member has rejected a read for its own fault, and the mount has another endpoint to move to. */
 bool store_may_fail_over(const struct fs *fs, enum status st);
 /* Maps the status of a request to the Lease service to 0 or an errno. */

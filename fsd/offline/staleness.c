@@ -121,6 +121,7 @@ static void on_poll_response(void *arg, enum status st, struct slice message, st
 
     (void)text;
     s->poll = NULL;
+    store_note_result(fs, st, false);
     if (r && r->header && r->header->revision < s->seen_rev) {
         history_discard(fs);
     } else if ((r && r->header) || st == ST_PERMISSION_DENIED) {

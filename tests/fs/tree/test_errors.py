@@ -200,6 +200,7 @@ def test_an_etcd_over_its_quota(tmp_path, mount_on):
         fill(node)
         assert_fails(mount, "echo new > f", errno.ENOSPC)
         assert_logged(mount, "f", "etcdserver: mvcc: database space exceeded")
+        assert_fails(mount, ": > f", errno.ENOSPC)
         assert sh("cat f", cwd=mount.path).stdout == "old\n"
         assert_can_remove(mount)
 
@@ -217,6 +218,7 @@ def test_a_raftd_whose_disk_is_about_to_be_full(raftd, tmp_path, mount_on):
         disk.fill(leave=14 * MIB)
         wait_until("it refuses", lambda: sh("echo new > h", cwd=mount.path, check=False).returncode)
         assert_fails(mount, "echo new > f", errno.ENOSPC)
+        assert_fails(mount, ": > f", errno.ENOSPC)
         room = os.statvfs(mount.path)
         assert room.f_bavail == 0 < room.f_bfree, "df counts what cannot be written"
         assert "key=" in mount.log() and 'server="etcdserver: mvcc: database space exceeded"' in mount.log()
