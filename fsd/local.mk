@@ -67,6 +67,7 @@ libfsd_a_SOURCES = \
 	fsd/cache/cached_name.c fsd/cache/cached_name.h fsd/cache/cached_value.c fsd/cache/cached_value.h \
 	fsd/cache/events.c \
 	fsd/cache/listed_inodes.c fsd/cache/listed_inodes.h \
+	fsd/cache/names.c fsd/cache/names.h \
 	fsd/cache/open_files.c fsd/cache/open_files.h \
 	fsd/cache/readahead.c fsd/cache/readahead.h \
 	fsd/cache/revisions.c \

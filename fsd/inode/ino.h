@@ -133,6 +133,12 @@ static inline uint32_t ino_key_checksum(const struct ino *i)
     return crc32c(0, ino_key(i).data, ino_key(i).len);
 }
 
+/* Accepts NULL. */
+static inline bool ino_is_in_kernel(const struct ino *i)
+{
+    return i && (i->lookups || i->id == INO_ROOT);
+}
+
 static inline bool ino_is_open(const struct ino *i)
 {
     return !TAILQ_EMPTY(&i->readers) || !TAILQ_EMPTY(&i->writers);
