@@ -60,7 +60,6 @@ struct fs {
     struct teller teller;
     size_t piece_bytes; /* the kernel splits longer writes (inode/commit.h) */
     bool has_streams;   /* the kernel knows FOPEN_STREAM */
-    bool keeps_absent;  /* the kernel may ignore the invalidation of a name that it has cached as absent (tree/known_name.h) */
     bool splices_pages; /* the kernel may splice from its page cache without refreshing the size (inode/page_reads.h) */
 
     /* The interfaces through which lower layers reach higher ones. */

@@ -89,6 +89,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/known_name.c fsd/tree/known_name.h \
 	fsd/tree/late_open.c fsd/tree/late_open.h \
 	fsd/tree/outdated_inode.c fsd/tree/outdated_inode.h \
+	fsd/tree/overtaken_name.c fsd/tree/overtaken_name.h \
 	fsd/tree/sticky.c fsd/tree/sticky.h \
 	fsd/tree/won_name.c fsd/tree/won_name.h \
 	fsd/tree/list.c \

@@ -52,6 +52,13 @@ struct ino *cached_name_find_directory(struct fs *fs, struct slice prefix)
     return if_known(find(fs, INO_DIR, prefix));
 }
 
+struct ino *cached_name_find_deferred(struct fs *fs, struct slice key, struct slice prefix)
+{
+    struct ino *dir = cached_name_find_directory(fs, prefix), *i = dir ? dir : if_known(find(fs, INO_FILE, key));
+
+    return i && i->has_deferred_name ? i : NULL;
+}
+
 struct ino *cached_name_find(struct fs *fs, struct slice key, struct slice prefix)
 {
     struct ino *dir = find(fs, INO_DIR, prefix);
@@ -79,7 +86,7 @@ static void invalidate_absent(void *arg, uint64_t dir_id, struct slice key)
 
 void cached_name_drop_absent(struct fs *fs)
 {
-    if (!fs->keeps_absent && !PLANTED(gap_keeps_absent_names))
+    if (!fs->teller.loses_invalidations && !PLANTED(gap_keeps_absent_names))
         absent_names_visit(&fs->table.absent, loop_now_ns(fs->loop), invalidate_absent, fs);
     absent_names_clear(&fs->table.absent);
 }

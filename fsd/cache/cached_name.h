@@ -10,6 +10,8 @@
 
 /* Returns the directory with this prefix if it is known to exist, or NULL. */
 struct ino *cached_name_find_directory(struct fs *fs, struct slice prefix);
+/* Returns the directory or the file whose name raftfs caches in the kernel's place (fsd/tree/overtaken_name.h), or NULL. */
+struct ino *cached_name_find_deferred(struct fs *fs, struct slice key, struct slice prefix);
 /*
  * Returns the directory with this prefix, or else the file with this key, or NULL. The prefix is empty for %value. It may examine every
  * inode, so call it only during an outage.

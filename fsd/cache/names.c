@@ -28,12 +28,25 @@ struct ino *names_find_directory(struct fs *fs, struct slice key)
     return ino_find(&fs->table, VIEW_PLAIN, INO_DIR, buf_slice(&prefix));
 }
 
+/* i may be NULL. See fsd/tree/overtaken_name.h. */
+static void note_expiry(struct fs *fs, struct ino *i)
+{
+    if (!i)
+        return;
+    i->has_deferred_name = false;
+    i->may_keep_name = i->revalidated_ns && loop_now_ns(fs->loop) - i->revalidated_ns < LATELY_NS;
+}
+
 /* A directory that the kernel has forgotten keeps its inode and its listing while something holds it. */
 void names_expire(struct fs *fs, struct slice key, bool listing)
 {
     CLEANUP(buf_fini) struct buf name = {0};
     struct ino *parent = parent_and_name(fs, key, &name), *dir = names_find_directory(fs, key);
 
+    note_expiry(fs, dir);
+    note_expiry(fs, ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key));
+    if (slice_ends_with_slash(key)) /* a directory hides the file of its name */
+        note_expiry(fs, ino_find(&fs->table, VIEW_PLAIN, INO_FILE, slice_of(key.data, key.len - 1)));
     if (ino_is_in_kernel(parent))
         tell_name(&fs->teller, parent, buf_slice(&name), ino_is_in_kernel(dir));
     if (parent && listing)
@@ -95,6 +108,16 @@ void names_change_directories(struct fs *fs, struct slice key, bool came, int64_
             i->known = came && fs_watch_is_up(fs); /* otherwise nothing would report its replacement */
         names_expire(fs, dir, true);
     }
+}
+
+void names_doubt_directory(struct fs *fs, struct slice prefix)
+{
+    struct ino *dir = names_find_directory(fs, prefix);
+
+    if (!dir || !dir->may_keep_name)
+        return;
+    dir->attributes_known = false;
+    tell_attr(&fs->teller, dir);
 }
 
 void names_note_path(struct fs *fs, struct slice key, int64_t rev)

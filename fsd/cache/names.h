@@ -15,7 +15,9 @@ void names_note_path(struct fs *fs, struct slice key, int64_t rev);
 void names_check_listings(struct fs *fs, struct slice key, int64_t rev);
 /* Invalidates the directories that may have come or gone with the key. */
 void names_change_directories(struct fs *fs, struct slice key, bool came, int64_t rev);
-/* Does all of the above for a key that revision rev has created. */
+/* Invalidates all that a key affects which revision rev has created. */
 void names_add_key(struct fs *fs, struct slice key, int64_t rev);
+/* Call it when the directory's marker is gone, and its name has expired. If the kernel may keep the name, a stat then asks the store. */
+void names_doubt_directory(struct fs *fs, struct slice prefix);
 
 #endif

@@ -278,6 +278,12 @@ static inline int32_t op_pid(const struct op *op)
     return op->req ? (int32_t)fuse_req_ctx(op->req)->pid : 0;
 }
 
+/* Returns whether op's system call may have got ESTALE already. The kernel repeats it only once, so it must not get that again. */
+static inline bool op_may_be_retry(const struct op *op)
+{
+    return open_retries_is_recent(&op->fs->ops->retries, op_pid(op), op->begun_ns);
+}
+
 /* Records that op's caller gets ESTALE. */
 static inline void op_add_retry(const struct op *op)
 {

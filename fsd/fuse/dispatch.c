@@ -12,6 +12,7 @@
 #include "fsd/locks/locks.h"
 #include "fsd/offline/staleness.h"
 #include "fsd/tree/closing.h"
+#include "fsd/tree/overtaken_name.h"
 #include "fsd/tree/page_cache.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/setattr.h"
@@ -30,7 +31,7 @@ const struct view_ops *const dispatch_views[VIEW_OPS_PAST + 1] = {&tree_view_ops
                                                                   &watch_view_ops, &status_view_ops, &past_view_ops};
 
 /* From Linux commit c9ba789dad15 until its revert c12bbaf7c2d1, which only late releases of 7.1 have. The protocol does not show it. */
-static bool keeps_absent_names(void)
+static bool loses_invalidations(void)
 {
     struct utsname u;
 
@@ -44,7 +45,7 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
     conn->max_background = BACKGROUND_MAX;
     fs->teller.can_expire = conn->proto_minor >= EXPIRE_MINOR;
     fs->splices_pages = conn->proto_minor >= SPLICE_MINOR;
-    fs->keeps_absent = keeps_absent_names();
+    fs->teller.loses_invalidations = loses_invalidations();
     fs->has_streams = conn->proto_minor >= STREAM_MINOR;
     fs->piece_bytes = conn->proto_minor >= MAX_PAGES_MINOR ? PIECE_BYTES : SMALL_PIECE_BYTES;
     /* Makes the kernel revalidate expired attributes before it reads cached pages. */
@@ -115,12 +116,14 @@ static void reply_last_attributes(struct op *op)
     op_end(op);
 }
 
-/* Returns whether the kernel may have reached a removed file through a name whose invalidation waits for the lock of a directory. */
-static bool has_outdated_name(const struct fs *fs, const struct ino *i)
+/* Returns whether the kernel may have reached a removed file through a name whose invalidation was lost, or waits for a directory's lock. */
+static bool has_outdated_name(const struct op *op)
 {
+    const struct fs *fs = op->fs;
+    const struct ino *i = op->ino;
     bool is_blocked = fs->teller.blocked_ns && !state_is_invalidated(fs, i);
 
-    if (won_name_hides(fs, i))
+    if (won_name_hides(fs, i) || (i->kind == INO_FILE && i->removed && overtaken_name_may_lead_here(op)))
         return true;
     if (!is_blocked)
         return false;
@@ -144,7 +147,7 @@ static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *
         return;
     }
     op->may_be_open = op->fs->options.kernel_checks && !fi; /* the kernel's permission check */
-    if (has_outdated_name(op->fs, op->ino))
+    if (has_outdated_name(op))
         op_fail(op, ESTALE);
     else if (id == INO_ROOT && op->ino->attributes_rev && is_offline_without_cache(op->fs))
         reply_last_attributes(op);
@@ -167,7 +170,7 @@ static void on_readlink(fuse_req_t req, fuse_ino_t id)
     if (!op)
         return;
     op->may_be_open = true;
-    if (has_outdated_name(op->fs, op->ino))
+    if (has_outdated_name(op))
         op_fail(op, ESTALE);
     else
         view_ops_of(op->fs, op->ino->view)->readlink(op);

@@ -53,6 +53,11 @@ struct ino {
     struct ino_list retirees; /* whose heir this is */
     TAILQ_ENTRY(ino) retiree;
     struct last_append last_append;
+    /* the kernel's cache of its name (fsd/tree/overtaken_name.h) */
+    bool is_reached;        /* a request has named the inode, so the kernel has stored a reply with its name */
+    bool has_deferred_name; /* the kernel has got a timeout of zero instead, and raftfs caches the name */
+    bool may_keep_name;     /* an invalidation may have overtaken the last revalidation */
+    int64_t revalidated_ns; /* of the last lookup that let the kernel cache a name that it had already; 0: none */
     uint64_t parent_id; /* a file: the directory in which the kernel has last got its name */
     bool removed;      /* the name is gone */
     int64_t unnamed_ns; /* when it was retired, or removed without that */

@@ -74,7 +74,7 @@ struct notifier {
  * struct fuse_notify_inval_entry_out, whose padding became flags in protocol 7.38. Written by hand: the function
  * for it in libfuse takes five arguments in 3.14.0 and four after it.
  */
-static void expire(struct fuse_session *session, uint64_t parent, struct slice name)
+static bool expire(struct fuse_session *session, uint64_t parent, struct slice name)
 {
     struct {
         uint64_t parent;
@@ -88,8 +88,7 @@ static void expire(struct fuse_session *session, uint64_t parent, struct slice n
                             {(uint8_t *)(uintptr_t)name.data, name.len},
                             {(char *)(uintptr_t)end, 1}};
 
-    if (writev(fuse_session_fd(session), parts, 4) < 0)
-        return; /* as below */
+    return writev(fuse_session_fd(session), parts, 4) >= 0;
 }
 
 /*
@@ -122,6 +121,10 @@ static void write_notice(struct fuse_session *session, enum notice_kind kind, ui
         break;
     case NOTICE_EXPIRE:
         expire(session, ino, name);
+        break;
+    case NOTICE_EXPIRE_RETRIED:
+        if (!expire(session, ino, name))
+            expire(session, ino, name);
         break;
     case NOTICE_NAME:
         fuse_lowlevel_notify_inval_entry(session, ino, (const char *)name.data, name.len);
@@ -173,7 +176,7 @@ static void tell_who_waits(struct notifier *n)
 
 static bool is_of_name(const struct notice *what)
 {
-    return what->tag.kind == NOTICE_EXPIRE || what->tag.kind == NOTICE_NAME;
+    return what->tag.kind == NOTICE_EXPIRE || what->tag.kind == NOTICE_EXPIRE_RETRIED || what->tag.kind == NOTICE_NAME;
 }
 
 /* Returns the bypassed sender that waits for the lock which this notice needs, or NULL. */

@@ -20,6 +20,7 @@ enum notice_kind {
     NOTICE_ATTR,    /* attributes of an inode */
     NOTICE_LISTING, /* of a directory, with its attributes */
     NOTICE_EXPIRE,  /* a name is to be looked up again; who stands in it keeps his place */
+    NOTICE_EXPIRE_RETRIED, /* NOTICE_EXPIRE for a kernel that gives up if a rename replaces the name while it waits for the lock */
     NOTICE_NAME,    /* a name is dropped: it is gone, or the kernel cannot expire */
     NOTICE_EXTEND,  /* drops a file's pages and raises its size; `name` holds a struct notice_extension */
 };

@@ -9,7 +9,6 @@
 #include "common/mem.h"
 #include "fsd/inode/heard_changes.h"
 
-#define LATELY_NS NS_PER_S /* a process that was answered has run again by then, on a busy machine too */
 #define BYPASS_NS (NS_PER_S / 2)
 #define BLOCKED_WAIT_NS (6 * NS_PER_S) /* by then the kernel has forgotten the absent names of the blocked directory */
 
@@ -198,7 +197,7 @@ void tell_listing(struct teller *t, struct ino *dir)
 void tell_name(struct teller *t, const struct ino *dir, struct slice name, bool is_dir)
 {
     if (t->can_expire)
-        queue(t, NOTICE_EXPIRE, dir->id, name);
+        queue(t, t->loses_invalidations ? NOTICE_EXPIRE_RETRIED : NOTICE_EXPIRE, dir->id, name);
     else if (!is_dir) /* such a kernel does not cache a directory's name (fs_name_timeout) */
         queue(t, NOTICE_NAME, dir->id, name);
 }

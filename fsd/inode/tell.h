@@ -9,10 +9,12 @@
 
 #include <sys/queue.h>
 
+#include "common/clock.h"
 #include "fsd/inode/ino.h"
 #include "fsd/inode/notify.h"
 #include "net/event/loop.h"
 
+#define LATELY_NS NS_PER_S /* a process that has got a reply has run again by then, on a busy machine too */
 #define TELL_SLOTS 4096u /* names and inodes share them by their hash: then one is told again for nothing */
 
 struct teller {
@@ -22,6 +24,7 @@ struct teller {
     uint64_t last;          /* notice that was queued because of a change */
     uint64_t last_repeated; /* the highest number of a notice that was queued a second time */
     bool can_expire;        /* the kernel can expire a name without dropping what stands on it (Linux 6.2) */
+    bool loses_invalidations; /* the kernel ignores that of a name which it lacks or has cached as absent (Linux 6.19 to 7.1) */
     struct {
         int64_t replied_ns;
         bool again; /* waits to be told again */

@@ -51,7 +51,7 @@ bool known_name_is_absent(struct op *op)
 
 bool known_name_keeps_absent(const struct fs *fs, const struct ino *dir)
 {
-    return fs->keeps_absent && dir->view == VIEW_PLAIN; /* a past revision needs no invalidation */
+    return fs->teller.loses_invalidations && dir->view == VIEW_PLAIN; /* a past revision needs no invalidation */
 }
 
 void known_name_remember_absent(struct op *op)
@@ -63,7 +63,7 @@ void known_name_remember_absent(struct op *op)
 bool known_name_recall_absent(struct op *op)
 {
     const struct fs *fs = op->fs;
-    int64_t rev = fs->keeps_absent ? absent_names_find(&fs->table.absent, op->parent->id, buf_slice(&op->key), loop_now_ns(fs->loop)) : 0;
+    int64_t rev = fs->teller.loses_invalidations ? absent_names_find(&fs->table.absent, op->parent->id, buf_slice(&op->key), loop_now_ns(fs->loop)) : 0;
 
     if (!rev || !heard_allows(&fs->store->heard, buf_slice(&op->key), rev))
         return false;
@@ -90,7 +90,7 @@ void known_name_note_listing(struct op *op)
     const struct listing *l = op->listing.list;
     CLEANUP(buf_fini) struct buf key = {0};
 
-    for (size_t n = 0; op->fs->keeps_absent && n < l->count; n++) {
+    for (size_t n = 0; op->fs->teller.loses_invalidations && n < l->count; n++) {
         if (!l->children[n].dir)
             continue;
         listed_key(op->parent, l, &l->children[n], &key);
@@ -100,14 +100,8 @@ void known_name_note_listing(struct op *op)
 
 void known_name_forget_absent(struct op *op)
 {
-    if (op->fs->keeps_absent) /* otherwise the kernel may still have it */
+    if (op->fs->teller.loses_invalidations) /* otherwise the kernel may still have it */
         forget_absent(op, buf_slice(&op->key));
-}
-
-/* The kernel repeats a system call only once, so its lookups must not give an outdated inode again. */
-static bool follows_estale(const struct op *op)
-{
-    return open_retries_is_recent(&op->fs->ops->retries, op_pid(op), op->begun_ns);
 }
 
 bool known_name_is_file(struct op *op)
@@ -118,7 +112,7 @@ bool known_name_is_file(struct op *op)
         return false;
     if (!i->known || !i->attributes_known)
         return false;
-    if (i->parent_id != op->parent->id || follows_estale(op))
+    if (i->parent_id != op->parent->id || op_may_be_retry(op))
         return false;
     if (!still_holds(op, i->mod_rev > i->attributes_rev ? i->mod_rev : i->attributes_rev, i->named_rev))
         return false;

@@ -17,6 +17,7 @@
 #include "fsd/client/permitted.h"
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_reads.h"
+#include "fsd/tree/overtaken_name.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/tree.h"
 
@@ -195,7 +196,7 @@ static size_t add_entry(struct op *op, char *out, size_t room, const struct chil
         state_fill_attr(fs, i, &e.attr);
         offline_reads_note_entry(fs, i);
         if (i->known) {
-            e.entry_timeout = fs_name_timeout(fs, i);
+            e.entry_timeout = overtaken_name_defers(fs, i) ? 0 : fs_name_timeout(fs, i);
             e.attr_timeout = state_attr_timeout(fs, i);
         } else if (!i->view->local) {
             bool is_current = c->dir || i->mod_rev >= c->mod_rev; /* a listing does not update a file that has readers */

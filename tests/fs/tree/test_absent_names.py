@@ -72,6 +72,29 @@ def test_other_kernels_answer_repeated_lookups_themselves(alone, mount_as, relea
     assert 0 < count_lookups(mount) < LOOKUPS
 
 
+@pytest.mark.parametrize(("release", "lookups"), [("7.0.13", 2), ("7.2.0", 1)])
+@pytest.mark.parametrize("key", [b"name", b"name/f"], ids=["file", "directory"])
+def test_the_first_reply_for_a_name_is_cached_by_raftfs(alone, mount_as, keys, clock, release, lookups, key):
+    """Those kernels would also lose an invalidation that overtakes it (locks/test_overtaken_replies.py)."""
+    keys.put(key, b"x")
+    mount = mount_as(release, alone, clock=clock)
+    with counting(mount) as cost:
+        mount.counters()
+        before = mount.log().count("FUSE_LOOKUP")
+        assert all(os.path.exists(mount.at("name")) for _ in range(LOOKUPS))
+        assert mount.log().count("FUSE_LOOKUP") - before == lookups
+    assert cost["store_requests"] == 1
+
+
+def test_a_name_that_raftfs_caches_follows_the_store(mount, keys):
+    keys.put_all([b"removed", b"hidden"])
+    assert os.path.isfile(mount.at("removed")) and os.path.isfile(mount.at("hidden"))
+    keys.delete(b"removed")
+    keys.put(b"hidden/f", b"")
+    catch_up(mount)
+    assert not os.path.exists(mount.at("removed")) and os.path.isdir(mount.at("hidden"))
+
+
 def test_writes_outside_the_mount_do_not_end_the_caching(alone, mount):
     names = [mount.at(f"absent{n}") for n in range(3)]
     with counting(mount) as cost:
