@@ -142,6 +142,15 @@ def test_a_rename(site, kind):
     assert not holder_finds_name(here)
 
 
+def test_an_exchange_between_two_directories(site):
+    here = prepare(site, "touch name; mkdir sub; echo content >sub/old")
+    for _ in range(3):
+        os.stat(here.at("jobs/sub/old"))
+    code = "import ctypes; os.chdir(sys.argv[1]); assert ctypes.CDLL(None).renameat2(-100, b'sub/old', -100, b'name', 2) == 0"
+    remove_during(site, code, b"content")
+    assert not holder_finds_name(here)
+
+
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_lookup_of_an_expired_name(node, site, prefix, kind):
     """No kernel holds the directory's lock for it. A short-lived key of the other kind makes the name expire."""
