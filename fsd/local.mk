@@ -70,6 +70,7 @@ libfsd_a_SOURCES = \
 	fsd/cache/names.c fsd/cache/names.h \
 	fsd/cache/open_files.c fsd/cache/open_files.h \
 	fsd/cache/readahead.c fsd/cache/readahead.h \
+	fsd/cache/renumbering.c fsd/cache/renumbering.h \
 	fsd/cache/revisions.c \
 	fsd/cache/state.c fsd/cache/state.h \
 	fsd/cache/growth.c fsd/cache/growth.h \

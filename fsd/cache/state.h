@@ -57,8 +57,8 @@ void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool i
 /* Applies one event. removes: its revision deletes a key. */
 void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes);
 /*
- * Moves a handle that has acquired a lock to the current revision, along with the file's writers and the handles that share its pages.
- * Returns false if that revision has to be read first.
+ * Moves a handle that has acquired a lock to the current revision, along with the file's writers and the handles that share its pages or
+ * its fcntl(2) lock. Returns false if that revision has to be read first.
  */
 bool state_catch_up(struct fs *fs, struct fh *fh);
 /* Returns whether all invalidations of this inode have reached the kernel. */

@@ -53,6 +53,7 @@ struct fh {
         gid_t gid;
     } opened; /* the file at the open (fsd/tree/late_open.h) */
     int64_t opened_ns;
+    uint16_t generation; /* of its inode's st_ino at the open */
     int64_t new_lease;  /* of a handle that opened a pending file: the next commit attaches the file to it; 0: none */
     bool cached;        /* reads go through the page cache: counted in ino->cached_readers */
     bool is_stream;     /* reads consume its content; `value` only gives it a size */

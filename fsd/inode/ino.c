@@ -210,6 +210,7 @@ struct ino *ino_get(struct ino_table *t, const struct view *view, enum ino_kind 
 
 void ino_copy_revision(struct ino_table *t, struct ino *i, const struct ino *from)
 {
+    i->generation = from->generation;
     i->create_rev = from->create_rev;
     i->mod_rev = from->mod_rev;
     i->version = from->version;
@@ -346,10 +347,10 @@ uint64_t ino_stable_number(const struct ino *i)
 {
     if (i->id == INO_ROOT)
         return INO_ROOT;
-    return ino_number(i->view, i->kind, ino_key(i), i->kind == INO_FILE ? i->create_rev : 0, i->file_id);
+    return ino_number(i->view, i->kind, ino_key(i), i->kind == INO_FILE ? i->create_rev : 0, i->file_id) ^ i->generation;
 }
 
 bool ino_is_numbered(const struct ino *i, uint64_t number)
 {
-    return number == ino_stable_number(i) || number == ino_number(i->view, i->kind, ino_key(i), 0, 0);
+    return (number ^ ino_stable_number(i)) <= UINT16_MAX || number == ino_number(i->view, i->kind, ino_key(i), 0, 0);
 }

@@ -68,6 +68,7 @@ struct ino {
     bool known; /* the fields below are what the watch keeps true; a directory: it is there */
     int64_t create_rev, mod_rev, version, lease;
     uint64_t file_id; /* with create_rev, it identifies the file (attributes.h); valid once attributes_rev is set */
+    uint16_t generation; /* counts the changes of st_ino (fsd/cache/renumbering.h) */
     int64_t create_time_ns, mod_time_ns;
     uint64_t size;
     struct blob *value; /* of mod_rev, or NULL: not here */
@@ -245,7 +246,7 @@ static inline bool ino_is_other_file(const struct ino *i, struct file_identity i
 /* st_ino: the same on every mount, another one for the linearizable twin. create_rev and file_id are 0 for directories. */
 uint64_t ino_number(const struct view *view, enum ino_kind kind, struct slice key, int64_t create_rev, uint64_t file_id);
 uint64_t ino_stable_number(const struct ino *i);
-/* May the kernel know it by that one? It learns another one late: a file has none of its own until it is in the store. */
+/* May the kernel know it by that one, of any generation? It learns another one late: a file has none of its own until it is in the store. */
 bool ino_is_numbered(const struct ino *i, uint64_t number);
 
 #endif

@@ -18,6 +18,12 @@
 #define SQLITE_INDEX_SUFFIX "-shm"
 #define SQLITE_INDEX_LOCK_BYTE 128u
 
+/* SQLite takes two inode numbers for two files, so its locks through one must not replace those through the other. */
+static uint64_t owner_of(const struct fuse_file_info *fi)
+{
+    return fi->lock_owner ^ fh_of(fi)->generation;
+}
+
 static enum range_kind kind_of(const struct flock *f)
 {
     if (f->l_type == F_WRLCK)
@@ -41,8 +47,8 @@ static bool unlock(struct fs *fs, fuse_req_t req, const struct fuse_file_info *f
     struct lock *l, *next;
     struct unlocker *u = NULL;
 
-    for (l = lock_next_of(fs->locks, NULL, fh, fi->lock_owner); l; l = next) {
-        next = lock_next_of(fs->locks, l, fh, fi->lock_owner);
+    for (l = lock_next_of(fs->locks, NULL, fh, owner_of(fi)); l; l = next) {
+        next = lock_next_of(fs->locks, l, fh, owner_of(fi));
         if (!ranges_overlap(&l->ranges, r))
             continue;
         if (!u) {
@@ -110,7 +116,7 @@ void fs_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
     } else {
         if (fh->file && is_sqlite_index_lock(fh, &r))
             explain_sqlite_failure(req, fh);
-        l = lock_new(fs->locks, fh, fi->lock_owner, true, sleep, &r);
+        l = lock_new(fs->locks, fh, owner_of(fi), true, sleep, &r);
         lock_set_holder(l, req, process_of_thread((int32_t)fuse_req_ctx(req)->pid));
         blocked_call_add_with_cancel(fs, &l->callers, req, on_interrupt, l);
         if (TAILQ_EMPTY(&l->callers))
@@ -215,7 +221,7 @@ void fs_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
     op_set_ino(op, fh_of(fi)->ino);
     q = op_own(op, sizeof *q);
     op->on_end = free_query;
-    q->owner = fi->lock_owner;
+    q->owner = owner_of(fi);
     q->wanted = range_of(lock);
     wait_queue_prefix(ino_key(fh_of(fi)->ino), true, &q->queue_prefix);
     if (op->ino->view->rev) { /* locks on a past revision are not recorded */

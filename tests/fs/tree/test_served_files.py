@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""nginx serves whole versions of a changing file with the settings in raftfs(8), or if the file is replaced by a rename."""
+"""nginx serves whole versions of a changing file with the setting in raftfs(8), or if the file is replaced by a rename."""
 
 import contextlib
 import http.client
@@ -22,9 +22,10 @@ http {{
     server {{ listen unix:{address} sndbuf=16k; location / {{ root {root}; {settings} }} }}
 }}
 """
+READER_SECONDS = 1  # after which an overwrite gives the file a new inode number
 CACHE = "open_file_cache max=10; open_file_cache_valid 0;"
 
-pytestmark = [pytest.mark.full, pytest.mark.parametrize("way_out", ["settings", "rename"])]
+pytestmark = pytest.mark.full
 
 
 @contextlib.contextmanager
@@ -59,14 +60,19 @@ def change(there, mount, way_out, content):
     mount.wait_idle()
 
 
-def test_a_shorter_version_is_served(mount, there, tmp_path, way_out):
+@pytest.mark.parametrize("way_out", [None, "rename"])
+def test_a_cached_descriptor_is_replaced(store, mount_on, there, tmp_path, clock, way_out):
+    mount = mount_on(store.followers()[0], "allow_other", clock=clock)
     change(there, mount, way_out, b"limit=100\n")
     with serving(mount, tmp_path, way_out, CACHE) as get:
         assert get().read() == b"limit=100\n"
-        change(there, mount, way_out, b"limit=5\n")
-        assert get().read() == b"limit=5\n"
+        for content in (b"limit=5\n", b"limit=6\n", b"limit=1000\n"):
+            clock.advance(READER_SECONDS)
+            change(there, mount, way_out, content)
+            assert get().read() == content
 
 
+@pytest.mark.parametrize("way_out", ["settings", "rename"])
 def test_a_slow_download_keeps_its_version(store, mount_on, there, tmp_path, way_out):
     mount = mount_on(store.followers()[0], "inotify,default_permissions")
     old, new = b"o" * 1_000_000, b"n" * 1_000_000

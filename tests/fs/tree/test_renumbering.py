@@ -1,0 +1,156 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A file gets a new inode number when an overwrite leaves a reader behind, because programs reopen a file only then."""
+
+import contextlib
+import errno
+import fcntl
+import os
+import sqlite3
+import subprocess
+
+import pytest
+from conftest import read, refusal, sh, wait_until, write
+from late_events import opened
+from timers import catch_up
+
+READER_SECONDS = 1
+
+
+@pytest.fixture
+def mount(store, mount_on, clock):
+    with clock.slowed(30):
+        yield mount_on(store.followers()[0], "allow_other", clock=clock)
+
+
+def number(path):
+    return os.stat(path).st_ino
+
+
+def overwrite(mount, there, content, name="f"):
+    write(there.at(name), content)
+    catch_up(mount)
+
+
+def age_readers(mount):
+    mount.clock.advance(2 * READER_SECONDS)
+    mount.counters()
+
+
+@contextlib.contextmanager
+def following(path, output):
+    """Yields a function that waits for a line in the output of tail -F."""
+    with open(output, "wb") as sink, subprocess.Popen(["tail", "-F", "-s", "0.02", path], stdout=sink, stderr=subprocess.DEVNULL) as tail:
+        try:
+            yield lambda line: wait_until(f"tail prints {line}", lambda: line in read(output).splitlines())
+        finally:
+            tail.kill()
+
+
+@pytest.mark.parametrize("writer", ["this mount", "another mount"])
+def test_tail_follows_a_truncated_log(mount, there, tmp_path, writer):
+    where = mount.path if writer == "this mount" else there.path
+    sh("echo the first line >log", cwd=where)
+    catch_up(mount)
+    with following(mount.at("log"), tmp_path / "output") as wait_for:
+        wait_for(b"the first line")
+        for line in ("second", "third"):
+            sh(f"truncate -s 0 log; echo {line} >>log", cwd=where)
+            wait_until("the reader is old enough", lambda line=line: age_readers(mount) or line.encode() in read(tmp_path / "output"))
+        sh("echo fourth >>log", cwd=where)
+        wait_until("it follows appends", lambda: age_readers(mount) or b"fourth" in read(tmp_path / "output"))
+    assert read(tmp_path / "output") == b"the first line\nsecond\nthird\nfourth\n"
+
+
+def test_tail_that_began_beside_a_writer_follows_its_truncated_log(mount, tmp_path):
+    with open(mount.at("log"), "ab", buffering=0) as log:
+        log.write(b"the first line\n")
+        with following(mount.at("log"), tmp_path / "output") as wait_for:
+            wait_for(b"the first line")
+            age_readers(mount)
+            os.truncate(mount.at("log"), 0)
+            for line in (b"second", b"third"):
+                log.write(line + b"\n")
+                wait_for(line)
+    assert read(tmp_path / "output") == b"the first line\nsecond\nthird\n"
+
+
+def test_only_a_file_with_a_reader_left_behind_gets_a_new_number(mount, there):
+    for name in ("f", "appended", "closed"):
+        overwrite(mount, there, b"old", name)
+    with opened(mount.at("f")) as fd, opened(mount.at("appended")):
+        listed = {entry.name: entry.inode() for entry in os.scandir(mount.path)}
+        sh("echo new >f; echo new >>appended; echo new >closed", cwd=there.path)
+        catch_up(mount)
+        age_readers(mount)
+        assert [name for name in listed if number(mount.at(name)) != number(there.at(name))] == ["f"]
+        assert (os.fstat(fd).st_ino, os.pread(fd, 9, 0)) == (listed["f"], b"old")
+        renumbered = number(mount.at("f"))
+        overwrite(mount, there, b"newer")
+        with opened(mount.at("f")) as new:
+            assert os.fstat(new).st_ino == number(mount.at("f")) == renumbered
+        catch_up(mount)
+        assert {entry.name: entry.inode() for entry in os.scandir(mount.path)} == listed | {"f": renumbered}
+
+
+def test_a_passing_reader_changes_no_number(mount, there):
+    """cp rejects a file whose number changes between its stat(2) and its fstat(2)."""
+    overwrite(mount, there, b"old")
+    with mount.clock.slowed(1000), opened(mount.at("f")) as fd:
+        write(mount.at("f"), b"new")
+        assert number(mount.at("f")) == os.fstat(fd).st_ino
+
+
+@pytest.mark.parametrize("keeper", ["writer", "flock", "fcntl"])
+def test_the_number_stays_for_a_writer_or_a_lock(mount, there, keeper):
+    overwrite(mount, there, b"old")
+    with opened(mount.at("f")) as reader:
+        before = os.fstat(reader).st_ino
+        with open(mount.at("f"), "r+b" if keeper == "writer" else "rb") as file:
+            if keeper != "writer":
+                (fcntl.flock if keeper == "flock" else fcntl.lockf)(file, fcntl.LOCK_SH)
+            overwrite(mount, there, b"new")
+            age_readers(mount)
+            assert number(mount.at("f")) == os.fstat(file.fileno()).st_ino == before
+        wait_until("the number changes after the close", lambda: number(mount.at("f")) != before)
+
+
+def test_locks_through_two_numbers_have_two_owners(mount, there):
+    overwrite(mount, there, b"old")
+    with opened(mount.at("f")) as old:
+        overwrite(mount, there, b"new")
+        age_readers(mount)
+        with open(mount.at("f"), "r+b") as new, open(there.at("f"), "r+b") as remote:
+            assert os.fstat(new.fileno()).st_ino != os.fstat(old).st_ino
+            fcntl.lockf(new, fcntl.LOCK_EX)
+            assert refusal(lambda: fcntl.lockf(old, fcntl.LOCK_SH | fcntl.LOCK_NB)) == errno.EAGAIN
+            os.close(os.dup(old))
+            assert refusal(lambda: fcntl.lockf(remote, fcntl.LOCK_SH | fcntl.LOCK_NB)) == errno.EAGAIN
+
+
+@pytest.mark.parametrize("first", ["idle reader", "reader", "writer"])
+def test_sqlite_keeps_every_row_with_several_connections_in_one_process(mount, there, first):
+    """A connection takes a lock only at its first statement."""
+
+    def connect(where, mode="rw"):
+        address = f"file:{where.at('db')}?mode={mode}"
+        return stack.enter_context(contextlib.closing(sqlite3.connect(address, timeout=0, uri=True, isolation_level=None)))
+
+    with contextlib.ExitStack() as stack:
+        remote = connect(there, "rwc")
+        remote.execute("create table t(a)")
+        catch_up(mount)
+        old = connect(mount, "rw" if first == "writer" else "ro")
+        if first != "idle reader":
+            old.execute("select * from t").fetchall()
+        remote.execute("insert into t values (1)")
+        catch_up(mount)
+        age_readers(mount)
+        new = connect(mount)
+        new.execute("begin immediate")
+        new.execute("insert into t values (2)")
+        assert old.execute("select * from t").fetchall() == [(1,)]
+        with pytest.raises(sqlite3.OperationalError, match="locked"):
+            remote.execute("insert into t values (0)")
+        new.execute("commit")
+        (old if first == "writer" else new).execute("insert into t values (3)")
+        assert remote.execute("select * from t").fetchall() == old.execute("select * from t").fetchall() == [(1,), (2,), (3,)]
