@@ -49,7 +49,7 @@ struct ino {
     bool follows;             /* ... and its readers see what is appended there */
     bool is_postponed;        /* an append came while it was shrinking, and waits (fsd/cache/growth.h) */
     bool lacks_own_append;    /* the postponed data came while this mount was writing the file */
-    bool is_private;          /* a retired one that was made for one reader (fsd/tree/watched_file.h) */
+    bool is_private;          /* a retired one that gets every change (fsd/tree/watched_file.h, outdated_inode.h) */
     struct ino_list retirees; /* whose heir this is */
     TAILQ_ENTRY(ino) retiree;
     struct last_append last_append;

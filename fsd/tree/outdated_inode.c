@@ -35,6 +35,26 @@ static void take_revision(struct fs *fs, struct ino *outdated, const struct ino 
     tell_attr_now(&fs->teller, outdated);
 }
 
+bool outdated_inode_is_unused(const struct fs *fs, const struct ino *i)
+{
+    if (!i->retired || i->removed || fs->options.inotify)
+        return false;
+    return !ino_is_open(i);
+}
+
+void outdated_inode_follow(struct fs *fs, struct ino *unused, struct ino *named)
+{
+    if (!outdated_inode_is_unused(fs, unused) || !named->linked)
+        return;
+    if (named->mod_rev < unused->mod_rev || ino_is_other_file(unused, ino_identity(named)))
+        return;
+    if (unused->mod_rev != named->mod_rev || unused->attributes_rev != named->attributes_rev)
+        take_revision(fs, unused, named);
+    unused->follows = unused->is_private = true;
+    unused->is_postponed = unused->lacks_own_append = false;
+    ino_set_heir(&fs->table, unused, named);
+}
+
 bool outdated_inode_is_too_old(const struct fs *fs, const struct ino *outdated)
 {
     if (outdated->kernel_size.most == UINT64_MAX) /* a local writer has come through it */
