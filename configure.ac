@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 AC_PREREQ([2.69])
-AC_INIT([raftfs], [0.11.0], [], [raftfs])
+AC_INIT([raftfs], [0.12.0], [], [raftfs])
 AC_CONFIG_SRCDIR([raft/raft.h])
 AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_MACRO_DIRS([m4])
