@@ -21,7 +21,7 @@ from rpcs import DOWNGRADE
 DIRECTORY = pathlib.Path(__file__).resolve().parent.parent / "released"
 FIRST = "748e9a9"
 SECOND = "7d33b9f"
-PREVIOUS = "fa9a11e"
+PREVIOUS = "e79a464"
 LOWER_VERSION = "211a34f"  # the newest release whose cluster version is lower than today's
 ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/raftd.help"))
 # The cluster token and the ports of the members in those fixtures.

@@ -6,7 +6,7 @@ import pytest
 from walkthrough import repeat, stored, succeeds, voters, wait_for
 
 PAGE = "manual-setup.md"
-PREVIOUS_RELEASE = "raftd-fa9a11e"
+PREVIOUS_RELEASE = "raftd-e79a464"
 RUNNING_VERSION = "/proc/$(cat /run/raftd.pid)/exe --version"
 PROBE = "curl -fsS --cacert ca.pem --cert {user}.pem --key {user}.key https://10.0.0.{member}:2379/livez"
 SERVED_CERTIFICATE = "openssl s_client -connect 10.0.0.1:2379 -cert root.pem -key root.key | openssl x509"

@@ -12,7 +12,7 @@ import rules
 import servers
 import tiers
 
-RELEASE = os.environ.get("RAFTFS_BASELINE", "fa9a11e")
+RELEASE = os.environ.get("RAFTFS_BASELINE", "e79a464")
 FILE_COUNTS = 30, 30 * rules.SCALE
 SMALL_BYTES, LARGE_BYTES = 20, 5000
 UNRELATED = 50  # keys and revisions, added before each group of operations and after each edit

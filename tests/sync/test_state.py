@@ -200,8 +200,10 @@ def children(pid):
         pytest.param("9b0bbb1", "exchange", [RENDER], id="0.8.0-render", marks=pytest.mark.full),
         *(pytest.param("0abef74", mode, [], id=f"0.9.0-{mode}", marks=pytest.mark.full) for mode in MODES),
         pytest.param("0abef74", "exchange", [RENDER], id="0.9.0-render", marks=pytest.mark.full),
-        *(pytest.param("fa9a11e", mode, [], id=f"0.10.0-{mode}") for mode in MODES),
-        pytest.param("fa9a11e", "exchange", [RENDER], id="0.10.0-render"),
+        *(pytest.param("fa9a11e", mode, [], id=f"0.10.0-{mode}", marks=pytest.mark.full) for mode in MODES),
+        pytest.param("fa9a11e", "exchange", [RENDER], id="0.10.0-render", marks=pytest.mark.full),
+        *(pytest.param("e79a464", mode, [], id=f"0.11.0-{mode}") for mode in MODES),
+        pytest.param("e79a464", "exchange", [RENDER], id="0.11.0-render"),
     ],
 )
 def test_a_release_that_was_killed_at_any_step_is_taken_over(node, publish, library, tmp_path, release, mode, render):
@@ -231,7 +233,8 @@ def test_a_release_that_was_killed_at_any_step_is_taken_over(node, publish, libr
 
 
 @pytest.mark.parametrize(
-    "release", tiers.variants([None, "cd66bab", "f649e04", "8b91541", "211a34f", "9b0bbb1", "0abef74", "fa9a11e"], [None, "fa9a11e"])
+    "release",
+    tiers.variants([None, "cd66bab", "f649e04", "8b91541", "211a34f", "9b0bbb1", "0abef74", "fa9a11e", "e79a464"], [None, "e79a464"]),
 )
 def test_a_host_returns_from_a_trial_to_its_hidden_copy(node, publish, start, clock, release):
     publish(version("1"))

@@ -308,7 +308,7 @@ def test_a_released_raftctl_works_with_todays_raftd(raftd, raftctl, tmp_path, re
 
 
 @pytest.mark.parametrize(
-    "release", releases.by_tier(["d41f0b5", "cd66bab", "f649e04", "8b91541", "211a34f", "9b0bbb1", "0abef74", "fa9a11e"])
+    "release", releases.by_tier(["d41f0b5", "cd66bab", "f649e04", "8b91541", "211a34f", "9b0bbb1", "0abef74", "fa9a11e", "e79a464"])
 )
 def test_a_directory_that_a_release_synced_is_taken_over(raftd, raftctl, tmp_path, release):
     with servers.Node(raftd, tmp_path) as node:
