@@ -24,6 +24,9 @@ struct change {
     const struct admin_args *args;
     struct slice value;     /* put */
     mode_t mode;            /* put: including the file type; 0: keep it */
+    mode_t new_file_mode;   /* put: applies if `mode` is 0 */
+    const char *verb;       /* for the output */
+    bool prints_mode;       /* put: the umask has made `mode` differ from the default */
     struct key_set records; /* rm: of the directories that it removes */
     struct buf records_ops; /* their deletion, which is left out if the store refuses it */
     struct store_view view;
@@ -85,21 +88,26 @@ static void change_fini(struct change *ch)
     buf_fini(&ch->parent_ops);
 }
 
-/* *ret_rev is 0 after a conflict. */
+/* Prints the result. *ret_rev is 0 after a conflict. */
 static enum status try_apply(const struct change *wanted, struct client *c, plan_fn plan, int64_t *ret_rev, struct error *ret_error)
 {
-    CLEANUP(change_fini) struct change ch = {.args = wanted->args, .value = wanted->value, .mode = wanted->mode};
+    CLEANUP(change_fini) struct change ch = *wanted;
 
     store_view_init(&ch.view, c);
     key_set_init(&ch.records);
     RETURN_IF_ERROR(plan(&ch, ret_error));
     RETURN_IF_ERROR(commit(&ch, ret_rev, ret_error));
-    if (*ret_rev)
-        records_finish_removal(&ch.records, c, *ret_rev);
+    if (!*ret_rev)
+        return ST_OK;
+    records_finish_removal(&ch.records, c, *ret_rev);
+    if (ch.prints_mode)
+        admin_print("revision %" PRId64 ": %s %s with mode %04o", *ret_rev, ch.verb, ch.args->words[0], ch.mode & ACCESSPERMS);
+    else
+        admin_print("revision %" PRId64 ": %s %s", *ret_rev, ch.verb, ch.args->words[0]);
     return ST_OK;
 }
 
-static enum status apply(const struct change *ch, struct client *c, plan_fn plan, const char *result, struct error *ret_error)
+static enum status apply(const struct change *ch, struct client *c, plan_fn plan, struct error *ret_error)
 {
     int64_t deadline_ns, rev = 0;
 
@@ -109,7 +117,6 @@ static enum status apply(const struct change *ch, struct client *c, plan_fn plan
         RETURN_IF_ERROR(try_apply(ch, c, plan, &rev, ret_error));
     if (!rev)
         return error_set(ret_error, ST_BUSY, "%s: other clients kept changing it, so nothing was changed; retry", ch->args->words[0]);
-    admin_print("revision %" PRId64 ": %s %s", rev, result, ch->args->words[0]);
     return ST_OK;
 }
 
@@ -150,6 +157,10 @@ static enum status plan_put(struct change *ch, struct error *ret_error)
     txn_put(&ch->txn, TXN_THEN, e.key, ch->value, e.kv ? LEASE_KEPT : 0);
     if (e.kind == ENTRY_MISSING)
         stamp_directory(ch, e.existing_parent);
+    if (e.kind == ENTRY_MISSING && !ch->mode && ch->new_file_mode != entry_default_mode(false)) {
+        ch->mode = ch->new_file_mode;
+        ch->prints_mode = true;
+    }
     return ch->mode ? plan_mode(ch, e, ret_error) : ST_OK;
 }
 
@@ -197,10 +208,18 @@ static void warn_if_local_file(const char *path, const char *value)
             buf_text(&key), buf_text(&file));
 }
 
+static mode_t read_umask(void)
+{
+    mode_t mask = umask(0);
+
+    umask(mask);
+    return mask;
+}
+
 static enum status put(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
-    struct change ch = {.args = a};
+    struct change ch = {.args = a, .new_file_mode = entry_default_mode(false) & ~read_umask(), .verb = "wrote"};
     CLEANUP(buf_fini) struct buf input = {0};
 
     RETURN_IF_ERROR(parse_mode(a, &ch.mode, ret_error));
@@ -211,7 +230,7 @@ static enum status put(struct command_call *call, struct error *ret_error)
         loop_run_once(call->client->loop, 0); /* the input may have taken long, and timeouts start from the loop's time */
     }
     ch.value = a->words[1] ? slice_of_text(a->words[1]) : buf_slice(&input);
-    return apply(&ch, call->client, plan_put, "wrote", ret_error);
+    return apply(&ch, call->client, plan_put, ret_error);
 }
 
 /* ---- rm ---- */
@@ -320,7 +339,7 @@ static enum status rm(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
 
-    return apply(&(struct change){.args = a}, call->client, plan_rm, "removed", ret_error);
+    return apply(&(struct change){.args = a, .verb = "removed"}, call->client, plan_rm, ret_error);
 }
 
 /* ---- command lines ---- */
@@ -333,7 +352,7 @@ const struct command put_command = {
     .name = "put",
     .arguments = "PATH [VALUE]",
     .summary = "Write VALUE or standard input to a file.",
-    .details = "Missing directories are created.",
+    .details = "Missing directories are created. A new file gets mode 0644 less the umask.",
     .example = "raftctl put /app/limit 100",
     COMMAND_CONF(struct admin_args),
     COMMAND_ROWS(put_rows),

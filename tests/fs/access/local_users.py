@@ -9,6 +9,7 @@ import subprocess
 from conftest import WAIT_SECONDS
 
 USER, GROUP = 2001, 3000
+UNIT_OPTIONS = "_netdev", "nofail", "allow_other", "wait=86400"  # of mnt-raftfs.mount
 
 
 def run_as_user(mount, command, groups=()):

@@ -4,12 +4,15 @@
 import os
 import pty
 import stat
+import subprocess
 import time
 
 import kv
 import pytest
+import raftctl
 import servers
 import terminals
+from access.local_users import UNIT_OPTIONS, run_as_user
 from admin import Admin
 from conftest import read, write
 
@@ -72,6 +75,42 @@ def test_put_writes_as_the_mount_does(ctl, mount, keys, prefix):
     ctl("put", prefix + "leased", "2")
     os.rmdir(mount.at(".leases", "put"))
     assert keys.get(b"leased") is None
+
+
+def put_with_umask(store, umask, *words):
+    """Returns the output after the revision."""
+    done = subprocess.run(raftctl.command(store, "put", *words), umask=umask, capture_output=True, text=True, check=True)
+    return done.stdout.partition(": ")[2]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to act as another user")
+def test_put_keeps_a_secret_under_a_private_umask(store, mount_on, prefix):
+    mount = mount_on(store.leader(), *UNIT_OPTIONS)
+    assert put_with_umask(store, 0o077, prefix + "new/key", "secret") == f"wrote {prefix}new/key with mode 0600\n"
+    mount.wait_idle(ignore=["delayed-invalidations"])
+    assert "Permission denied" in run_as_user(mount, "cat new/key")
+    assert read(mount.at("new/key")) == b"secret"
+
+
+def test_the_umask_applies_only_to_a_new_file_without_a_mode(store, ctl, mount, keys, prefix):
+    ctl("put", prefix + "old", "1")
+    ctl("put", prefix + "dangling", "target", "--link")
+    ctl("put", prefix + "again", "1", "--mode=666")
+    keys.delete(b"again")  # its attribute key stays
+    for umask, name, options, mode, is_printed in [
+        (0o000, "open", [], 0o644, False),
+        (0o022, "usual", [], 0o644, False),
+        (0o027, "group", [], 0o640, True),
+        (0o022, "group", [], 0o640, False),
+        (0o077, "old", [], 0o644, False),
+        (0o077, "given", ["--mode=664"], 0o664, False),
+        (0o077, "link", ["--link"], 0o777, False),
+        (0o077, "dangling", [], 0o600, True),
+        (0o077, "again", [], 0o600, True),
+    ]:
+        output = put_with_umask(store, umask, prefix + name, "2", *options)
+        assert output == f"wrote {prefix}{name}" + f" with mode {mode:04o}" * is_printed + "\n"
+        assert stat.S_IMODE(os.stat(mount.linearizable(name), follow_symlinks=name != "link").st_mode) == mode, name
 
 
 def test_rm_keeps_the_parent_and_never_follows_a_link(ctl, mount, keys, prefix):
