@@ -24,6 +24,7 @@ libfsd_pure_a_SOURCES = \
 	fsd/inode/read_reuse.h \
 	fsd/inode/sharing.c fsd/inode/sharing.h \
 	fsd/client/key_permissions.c fsd/client/key_permissions.h \
+	fsd/client/recent_revisions.c fsd/client/recent_revisions.h \
 	fsd/client/restore_check.c fsd/client/restore_check.h \
 	fsd/client/revclock.c fsd/client/revclock.h \
 	fsd/client/watch_progress.h \

@@ -6,6 +6,7 @@
 #include "common/log.h"
 #include "fsd/client/store.h"
 #include "fsd/client/subscriber.h"
+#include "fsd/client/watch.h"
 #include "fskeys/call.h"
 
 #define RETRY_NS (200 * NS_PER_MS)
@@ -69,6 +70,7 @@ void history_discard(struct fs *fs)
     set_state(fs, HISTORY_UNVERIFIED);
     fs->history->was_restored = true;
     fs->store->seen_rev = fs->store->revclock.count = 0;
+    fs->store->recent = (struct recent_revisions){0};
     restore_check_fini(&fs->store->past);
     NOTIFY_SUBSCRIBERS(fs, on_restore, fs);
     schedule(fs, 0);
@@ -85,7 +87,10 @@ bool history_check_cluster(struct fs *fs, const Etcdserverpb__ResponseHeader *h)
 void fs_note_revision(struct fs *fs, const Etcdserverpb__ResponseHeader *h)
 {
     history_check_cluster(fs, h);
-    if (!h || h->revision <= fs->store->seen_rev)
+    if (!h)
+        return;
+    recent_revisions_note(&fs->store->recent, h->revision, fs_watch_is_up(fs), loop_now_ns(fs->loop));
+    if (h->revision <= fs->store->seen_rev)
         return;
     fs->store->seen_rev = h->revision;
     revclock_note(&fs->store->revclock, h->revision, clock_wall_ns());

@@ -4,6 +4,7 @@
 #define FSD_CLIENT_STORE_H
 
 #include "fsd/client/key_permissions.h"
+#include "fsd/client/recent_revisions.h"
 #include "fsd/client/restore_check.h"
 #include "fsd/client/revclock.h"
 #include "fsd/fs.h"
@@ -26,6 +27,7 @@ struct store_state {
     const struct key_permissions *permissions; /* the store user's key permissions; NULL if unknown */
     struct restore_check past;
     struct revclock revclock;
+    struct recent_revisions recent;
     struct heard heard;
 };
 

@@ -5,9 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "fsd/inode/listing.h"
 #include "fsd/inode/heard_changes.h"
 #include "fsd/inode/ino.h"
+#include "fsd/client/recent_revisions.h"
 #include "fsd/client/revclock.h"
 
 /* ---- inodes ---- */
@@ -188,6 +190,37 @@ static void times_never_go_back_however_many_revisions_there_were(void **state)
         last = ns;
     }
     assert_int_equal(last, 100000);
+}
+
+static void a_revision_is_recent_for_a_minute_however_many_follow(void **state)
+{
+    enum { PER_SECOND = 100, FIRST = 10 };
+    struct recent_revisions r = {0};
+
+    (void)state;
+    for (int64_t rev = FIRST; rev < 200 * PER_SECOND; rev++) {
+        int64_t now_ns = rev * NS_PER_S / PER_SECOND, youngest_old = rev - (RECENT_SECONDS + 1) * PER_SECOND;
+        int64_t oldest_recent = rev - RECENT_SECONDS * PER_SECOND + 1;
+        recent_revisions_note(&r, rev, true, now_ns);
+        assert_int_equal(recent_revisions_has(&r, oldest_recent, now_ns), oldest_recent > FIRST);
+        assert_false(recent_revisions_has(&r, youngest_old, now_ns));
+    }
+}
+
+static void no_revision_of_a_long_gap_is_recent(void **state)
+{
+    struct recent_revisions r = {0};
+
+    (void)state;
+    recent_revisions_note(&r, 10, false, 0);
+    recent_revisions_note(&r, 10, false, 50 * NS_PER_S);
+    recent_revisions_note(&r, 20, false, 100 * NS_PER_S);
+    assert_true(recent_revisions_has(&r, 11, 100 * NS_PER_S));
+    recent_revisions_note(&r, 30, false, 200 * NS_PER_S);
+    assert_false(recent_revisions_has(&r, 30, 200 * NS_PER_S));
+    recent_revisions_note(&r, 40, true, 300 * NS_PER_S);
+    assert_false(recent_revisions_has(&r, 30, 300 * NS_PER_S));
+    assert_true(recent_revisions_has(&r, 31, 300 * NS_PER_S));
 }
 
 /* ---- one read ---- */
@@ -385,6 +418,8 @@ int main(void)
         cmocka_unit_test(names_that_share_a_slot_never_hide_an_event),
         cmocka_unit_test(a_revision_was_when_it_or_a_later_one_was_first_heard_of),
         cmocka_unit_test(times_never_go_back_however_many_revisions_there_were),
+        cmocka_unit_test(a_revision_is_recent_for_a_minute_however_many_follow),
+        cmocka_unit_test(no_revision_of_a_long_gap_is_recent),
         cmocka_unit_test(a_listing_and_the_first_stat_of_its_reader_are_one_read),
         cmocka_unit_test(a_look_up_and_the_stat_that_follows_are_one_read),
         cmocka_unit_test(who_goes_through_the_names_of_a_listing_need_not_ask_for_the_directory),
