@@ -75,7 +75,7 @@ static struct modes modes_of(const struct fs_options *o, bool is_dir, const stru
     struct modes modes = {.bits = usual, .uid = o->uid, .gid = o->gid};
 
     if (a->set & ATTRIBUTE_MODE)
-        modes.bits = a->mode & ACCESSPERMS & ~o->never;
+        modes.bits = a->mode & (ACCESSPERMS | S_ISVTX) & ~o->never;
     if (a->set & ATTRIBUTE_UID && !o->one_uid)
         modes.uid = a->uid;
     if (a->set & ATTRIBUTE_GID && !o->one_gid)

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/mem.h"
 
@@ -203,6 +205,26 @@ bool mode_search_allows(const struct mode_search *s, const struct local_user *us
     if (s->question == MODES_AT_REV)
         return true;
     return modes_allow(&t->last.modes, user, rights) && (!t->replaced_rev || modes_allow(&t->replaced, user, rights));
+}
+
+int64_t mode_search_gone_rev(const struct mode_search *s, uid_t user)
+{
+    const struct mode_trace *t = &s->facts.trace;
+    uid_t owner = t->replaced_rev ? t->replaced.uid : t->last.modes.uid;
+
+    return t->is_deleted && user != owner ? t->last.rev + 1 : 0;
+}
+
+static bool is_sticky_for(const struct modes *m, const struct local_user *user)
+{
+    return m->bits & S_ISVTX && user->uid != m->uid;
+}
+
+bool mode_search_allows_removal(const struct mode_search *s, const struct local_user *user)
+{
+    if (is_sticky_for(&sample_at_rev(s)->modes, user) || is_sticky_for(&s->facts.trace.last.modes, user))
+        return false;
+    return mode_search_allows(s, user, W_OK | X_OK);
 }
 
 void mode_search_fini(struct mode_search *s)

@@ -69,6 +69,13 @@ size_t mode_search_plan(struct mode_search *s, int64_t ret_revs[MODE_SEARCH_PLAN
 void mode_search_add(struct mode_search *s, const struct mode_sample *sample, bool is_head);
 /* Returns whether all modes that the question covers give the user these rights. The search must be complete. */
 bool mode_search_allows(const struct mode_search *s, const struct local_user *user, unsigned rights);
+/*
+ * For a complete search of MODES_SINCE_REV. Returns the revision that removed the name or moved it away, or 0 if it has lasted. That is 0
+ * for the file's last owner too.
+ */
+int64_t mode_search_gone_rev(const struct mode_search *s, uid_t user);
+/* For a complete search of MODES_SINCE_REV for a directory. Returns whether the user may remove the files of other users from it. */
+bool mode_search_allows_removal(const struct mode_search *s, const struct local_user *user);
 void mode_search_fini(struct mode_search *s);
 
 #endif

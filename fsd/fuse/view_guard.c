@@ -7,6 +7,7 @@
 #include "common/cleanup.h"
 #include "fsd/access/caller.h"
 #include "fsd/access/mode_history.h"
+#include "fsd/client/store.h"
 #include "fsd/view_ops.h"
 #include "fsd/views/watch_path.h"
 
@@ -65,18 +66,72 @@ static bool is_allowed(const struct op *op)
     return mode_search_allows(&c->query.search, &user, c->rights);
 }
 
+static void fail_search(struct op *op, enum status st)
+{
+    if (st == ST_COMPACTED || st == ST_FUTURE_REV)
+        op_fail(op, ESTALE);
+    else
+        op_fail_status(op, st);
+}
+
+/*
+ * A file whose name is gone may have become private under another name, which the history does not tell. The minute lets a program finish
+ * its read of one revision.
+ */
+static bool is_long_gone(const struct op *op)
+{
+    const struct check *c = op->own;
+    const struct mode_search *s = &c->query.search;
+    int64_t rev = s->is_dir ? 0 : mode_search_gone_rev(s, fuse_req_ctx(op->req)->uid);
+
+    return rev && !recent_revisions_has(&op->fs->store->recent, rev, loop_now_ns(op->fs->loop));
+}
+
+static void on_directory_modes(struct op *op, enum status st)
+{
+    struct check *c = op->own;
+    CLEANUP(local_user_fini) struct local_user user = {0};
+
+    if (st != ST_OK) {
+        fail_search(op, st);
+        return;
+    }
+    caller_read_user(op->req, &user);
+    if (mode_search_allows_removal(&c->query.search, &user)) {
+        saved_call_resume(&c->call, op, c->next);
+        return;
+    }
+    op->reason.cause = "the file was removed or moved after that revision";
+    op->reason.remedy = "read it as root, as its owner, or as a user who may write its directory";
+    op_fail(op, EACCES);
+}
+
+/* Continues the check of a file with the modes of its directory. The key of a file %empty is that directory's prefix. */
+static void check_directory(struct op *op)
+{
+    struct mode_query *q = op->own;
+    struct mode_search search = {.question = MODES_SINCE_REV, .is_dir = true, .rev = q->search.rev};
+    CLEANUP(buf_fini) struct buf prefix = {0};
+
+    buf_append_slice(&prefix, slice_ends_with_slash(q->key) ? q->key : ns_parent(q->key, buf_slice(&op->fs->root)));
+    mode_query_fini(op->fs, q);
+    buf_clear(&op->key);
+    *q = (struct mode_query){.search = search, .key = buf_slice(&prefix), .needs_new_head = true};
+    mode_query_start(op, on_directory_modes);
+}
+
 static void on_modes(struct op *op, enum status st)
 {
     struct check *c = op->own;
 
-    if (st == ST_COMPACTED || st == ST_FUTURE_REV)
-        op_fail(op, ESTALE);
-    else if (st != ST_OK)
-        op_fail_status(op, st);
-    else if (is_allowed(op))
-        saved_call_resume(&c->call, op, c->next);
-    else
+    if (st != ST_OK)
+        fail_search(op, st);
+    else if (!is_allowed(op))
         op_fail(op, EACCES);
+    else if (is_long_gone(op))
+        check_directory(op);
+    else
+        saved_call_resume(&c->call, op, c->next);
 }
 
 /* The kernel checks no mode for these namespaces, which ls(1) reads for every file. raftfs stores nothing in them. */

@@ -6,6 +6,9 @@
  * Like the kernel, it checks one inode per request. That covers the whole path because the kernel may cache no name in these views
  * (view_checks_lookups), so it sends a lookup for each component.
  *
+ * Below .revisions/N, a file whose name has since been removed or moved away is only for its owner and for the writers of its directory.
+ * Other users keep it while that change is recent (fsd/client/recent_revisions.h).
+ *
  * The guard is active only where the kernel checks modes (allow_other, default_permissions), and never for root.
  */
 #ifndef FSD_FUSE_VIEW_GUARD_H

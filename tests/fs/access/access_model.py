@@ -65,9 +65,11 @@ class Case(NamedTuple):
 
 OPEN = Modes(0o755, 0o666)
 RESTRICTED = (Modes(0o755, 0o644), Modes(0o755, 0o640), Modes(0o755, 0o600), Modes(0o750, 0o666), Modes(0o711, 0o666), Modes(0o700, 0o666))
+SHARED = Modes(0o775, 0o644)
 MODE_HISTORIES = [(OPEN, OPEN), *(pair for modes in RESTRICTED for pair in ((modes, modes), (OPEN, modes), (modes, OPEN)))]
 CASES = [Case("app", *modes, removed) for modes, removed in itertools.product(MODE_HISTORIES, ("", "file", "directory"))]
 CASES = CASES[:: tiers.size(5, 1)] + [Case("etc", OPEN, OPEN), Case("etc", OPEN, OPEN, "file")]
+CASES += [Case("app", SHARED, after, removed) for after in (SHARED, OPEN) for removed in ("file", "directory")]
 
 # operation: (rights on the directory, rights on the file)
 OPERATIONS = {
@@ -89,6 +91,11 @@ VIEWS = {
 }
 
 
+def keeps_removed_file(local, checked):
+    """The removal is over a minute ago."""
+    return local.uid == OWNER_UID or all(local.has(WRITE | ENTER, modes.directory) for modes in checked)
+
+
 def is_allowed(local, store, view, operation, case):
     """Predicts whether the operation is allowed. For "list", predicts whether the listing shows the file."""
     on_directory, on_file = OPERATIONS[operation]
@@ -96,6 +103,8 @@ def is_allowed(local, store, view, operation, case):
         return False
     if view == "old revision":
         checked = (case.before, case.after)
+        if case.removed and on_file and not keeps_removed_file(local, checked):
+            return False
     elif case.removed == "directory" or (case.removed and (view, operation) != ("watch", "stat")):  # a missing file can be watched
         return False
     else:

@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import errno
 import fcntl
+import functools
 import itertools
 import multiprocessing
 import os
@@ -12,6 +13,7 @@ import pathlib
 import subprocess
 
 import access_model as model
+import clocks
 import mounts
 import programs
 import pytest
@@ -59,7 +61,13 @@ def enable_users(node):
 
 
 @pytest.fixture(scope="module")
-def mount_of(raftd, raftfs, tmp_path_factory):
+def mount_clock():
+    with contextlib.closing(clocks.Clock()) as clock:
+        yield clock
+
+
+@pytest.fixture(scope="module")
+def mount_of(raftd, raftfs, tmp_path_factory, mount_clock):
     """One mount with allow_other for each store user."""
     directory = tmp_path_factory.mktemp("matrix")
     credentials = directory / "credentials"
@@ -71,10 +79,8 @@ def mount_of(raftd, raftfs, tmp_path_factory):
         enable_users(node)
         options = [PATIENT, "allow_other", f"credentials={credentials}"]
         life_seconds = 5 * mounts.LIFE_SECONDS  # the watchdog's default is meant for one test, and these mounts serve the whole file
-        yield {
-            user: stack.enter_context(mounts.Mount(raftfs, node.client_url, [*options, f"user={user.name}"], life_seconds=life_seconds))
-            for user in model.STORE_USERS
-        }
+        mount = functools.partial(mounts.Mount, raftfs, node.client_url, life_seconds=life_seconds, clock=mount_clock)
+        yield {user: stack.enter_context(mount([*options, f"user={user.name}"])) for user in model.STORE_USERS}
 
 
 def set_modes(mount, case, modes):
@@ -84,8 +90,8 @@ def set_modes(mount, case, modes):
 
 
 @pytest.fixture(scope="module")
-def old_revision(mount_of):
-    """Creates the files of all cases, then changes and removes them. Returns the revision in between."""
+def old_revision(mount_of, mount_clock):
+    """Creates the files of all cases, changes and removes them, and lets a minute pass. Returns the revision in between."""
     mount = mount_of[model.STORE_USERS[0]]
     os.mkdir(mount.at(".leases", LEASE))
     write(mount.at(".leases", LEASE, "ttl"), LEASE_SECONDS)
@@ -102,6 +108,10 @@ def old_revision(mount_of):
         if case.removed == "directory":
             os.rmdir(mount.at(case.directory))
     write(mount.at(LAST_EVENT), b"last")
+    for each in mount_of.values():
+        each.wait_idle()
+        read(each.linearizable(LAST_EVENT))  # a mount without a watch sees the removals only now
+    mount_clock.advance(61)
     for each in mount_of.values():
         each.wait_idle()
     return revision
