@@ -52,6 +52,7 @@ libfsd_a_SOURCES = \
 	fsd/client/history.c fsd/client/history.h \
 	fsd/client/identity.c fsd/client/identity.h \
 	fsd/client/kernel_queue.c fsd/client/kernel_queue.h \
+	fsd/client/file_ids.c fsd/client/file_ids.h \
 	fsd/client/large_values.c fsd/client/large_values.h \
 	fsd/client/local_holder.c fsd/client/local_holder.h \
 	fsd/client/op.c fsd/client/op.h \

@@ -31,13 +31,13 @@ static struct slice key_of(const Mvccpb__KeyValue *kv)
 
 void large_values_init(struct large_values *v, struct fs *fs, struct loop_task *on_fetched)
 {
-    *v = (struct large_values){.fs = fs, .on_fetched = on_fetched};
+    *v = (struct large_values){.fs = fs, .on_fetched = on_fetched, .ids = {.fs = fs, .on_read = on_fetched}};
     value_batches_init(&v->batches, fs, on_fetched);
 }
 
 bool large_values_is_fetching(const struct large_values *v)
 {
-    return v->running || v->batches.unfinished;
+    return v->running || v->batches.unfinished || v->ids.running;
 }
 
 static bool is_full(const struct large_values *v)
@@ -198,6 +198,8 @@ bool large_values_complete(struct large_values *v, Etcdserverpb__WatchResponse *
 {
     bool uses_batches = needs_many_values(v->fs, r);
 
+    for (size_t i = 0; i < r->n_events; i++)
+        file_ids_complete(&v->ids, r->events[i]);
     for (size_t i = 0; i < r->n_events && v->running < LARGE_VALUE_FETCHES_MAX; i++) {
         Mvccpb__Event *e = r->events[i];
         if (!is_needed(v->fs, e))
@@ -270,10 +272,12 @@ void large_values_release(struct large_values *v, int64_t rev)
 {
     release_fetches(v, rev);
     value_batches_release(&v->batches, rev);
+    file_ids_release(&v->ids, rev);
 }
 
 void large_values_restart(struct large_values *v)
 {
     release_fetches(v, INT64_MAX);
     value_batches_cancel(&v->batches);
+    file_ids_release(&v->ids, INT64_MAX);
 }

@@ -6,10 +6,12 @@
  * A fetch is a watch on one key, which ends with its first response. Unlike a Range, it returns an append as a delta. If it fails, as after
  * a compaction, a Range follows. If that lacks the revision too, the event stays without its value, and the next open reads the file.
  * A response that lacks many values, such as that of a publication, gets them in batches instead (value_batches.h).
+ * The watch waits in the same way for the file IDs that events lack (file_ids.h).
  */
 #ifndef FSD_CLIENT_LARGE_VALUES_H
 #define FSD_CLIENT_LARGE_VALUES_H
 
+#include "fsd/client/file_ids.h"
 #include "fsd/client/value_batches.h"
 
 #define LARGE_VALUE_FETCHES_MAX 32u       /* at a time */
@@ -22,6 +24,7 @@ struct large_values {
     size_t bytes;
     LIST_HEAD(, value_fetch) fetches;
     struct value_batches batches;
+    struct file_ids ids;
 };
 
 void large_values_init(struct large_values *v, struct fs *fs, struct loop_task *on_fetched);
