@@ -153,7 +153,6 @@ static enum status prepare_rollback(struct publisher *p, struct key_set *current
                                     struct error *ret_error)
 {
     rollback_add_conditions(ch, &p->pending);
-    ch->confirm_seconds = confirm_seconds(p->conf);
     if (!ch->confirm_seconds)
         return ST_OK;
     RETURN_IF_ERROR(rollback_check_supported(p->client, current, ret_error));
@@ -314,6 +313,7 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
     if (p->conf->key)
         RETURN_IF_ERROR(signing_keep_stored(&p->tree, &current, p->client, ret_error));
     changes_init(&ch, buf_slice(&p->prefix), p->conf->is_dry_run || p->conf->is_check_only);
+    ch.confirm_seconds = confirm_seconds(p->conf);
     tree_diff_compute(&d, &current.keys, &p->tree, &ch);
     RETURN_IF_ERROR(delete_guard_check(&p->guard, &current, &p->tree, &d, ret_error));
     return publish_diff(p, &current, &d, &ch, ret_error);

@@ -92,19 +92,51 @@ uint64_t entry_next_id(const struct entry *e)
     return rng_next(&rng) | (FILE_ID_UNCHANGED + 1);
 }
 
-struct slice entry_encode_mode(const struct entry *e, const Mvccpb__KeyValue *stored, mode_t mode, bool is_written, struct arena *arena)
+static bool has_same_owner(const struct entry *a, const struct entry *b)
+{
+    static const struct attributes none;
+    const struct attributes *x = a->attributes ? a->attributes : &none, *y = b->attributes ? b->attributes : &none;
+
+    return !((x->set ^ y->set) & (ATTRIBUTE_UID | ATTRIBUTE_GID)) && x->uid == y->uid && x->gid == y->gid;
+}
+
+bool entry_loses_readers(const struct entry *from, const struct entry *to)
+{
+    mode_t all = from->kind == ENTRY_DIR ? S_IXUSR | S_IXGRP | S_IXOTH : S_IRUSR | S_IRGRP | S_IROTH;
+
+    if ((to->mode & all) == all)
+        return false;
+    return from->mode & ~to->mode & all || !has_same_owner(from, to);
+}
+
+static struct slice encode(const struct entry *e, const Mvccpb__KeyValue *stored, const struct attributes_change *change, bool is_written,
+                           struct arena *arena)
 {
     struct attributes_file file = {.create_rev = e->kv ? e->kv->create_revision : 0,
                                    .mod_rev = e->kv && !is_written ? e->kv->mod_revision : 0};
     bool keeps_old = e->attributes && !(is_written && e->kind == ENTRY_LINK);
-    bool is_replaced = e->kv && (e->kind == ENTRY_LINK || S_ISLNK(mode));
     CLEANUP(attributes_fini) struct attributes old = {0};
     CLEANUP(buf_fini) struct buf message = {0};
 
     attributes_read_retained(&old, stored, stored ? stored->mod_time : 0, arena);
     /* The only possible error is ENOSPC, and the message is complete then too. */
-    (void)attributes_change(keeps_old ? &old : NULL, &(struct attributes_change){.set = ATTRIBUTE_MODE, .mode = mode}, &file, arena,
-                            &message);
-    attributes_set_file_id(&message, is_replaced ? entry_next_id(e) : e->file_id);
+    (void)attributes_change(keeps_old ? &old : NULL, change, &file, arena, &message);
+    attributes_set_file_id(&message, e->file_id);
     return arena_copy(arena, buf_slice(&message));
+}
+
+struct slice entry_encode_id(const struct entry *e, const Mvccpb__KeyValue *stored, struct arena *arena)
+{
+    return encode(e, stored, &(struct attributes_change){0}, true, arena);
+}
+
+struct slice entry_encode_mode(const struct entry *e, const Mvccpb__KeyValue *stored, mode_t mode, bool is_written, struct arena *arena)
+{
+    struct entry after = *e;
+    bool is_replaced = e->kv && (e->kind == ENTRY_LINK || S_ISLNK(mode));
+
+    after.mode = mode;
+    if (is_replaced || (is_written && e->kind == ENTRY_FILE && entry_loses_readers(e, &after)))
+        after.file_id = entry_next_id(e);
+    return encode(&after, stored, &(struct attributes_change){.set = ATTRIBUTE_MODE, .mode = mode}, is_written, arena);
 }

@@ -47,9 +47,17 @@ int64_t entry_mtime_s(const struct entry *e);
  */
 uint64_t entry_next_id(const struct entry *e);
 /*
+ * Returns whether the mode and the owner of `to` may exclude a user who can read the file `from`, or search the directory `from`. A
+ * revision that does so and writes the file must give it a new ID, or that user's open descriptors would get the new content.
+ */
+bool entry_loses_readers(const struct entry *from, const struct entry *to);
+/* Encodes the attributes of the stored file e with e->file_id, for a revision that writes the file. `stored` is the attribute key, or NULL. */
+struct slice entry_encode_id(const struct entry *e, const Mvccpb__KeyValue *stored, struct arena *arena);
+/*
  * Encodes the attributes that give the stored entry e another mode. Its other attributes are kept, unless it is a link that is written. A
- * link that replaces a file, or is replaced, gets a new file ID. `stored` is the attribute key, or NULL. is_written: the entry's key is put
- * in the same revision. The result may exceed ATTRIBUTES_BYTES_MAX, so that extended attributes cannot block a change of the mode.
+ * link that replaces a file, or is replaced, gets a new file ID, and so does a written file that loses readers. `stored` is the attribute
+ * key, or NULL. is_written: the entry's key is put in the same revision. The result may exceed ATTRIBUTES_BYTES_MAX, so that extended
+ * attributes cannot block a change of the mode.
  */
 struct slice entry_encode_mode(const struct entry *e, const Mvccpb__KeyValue *stored, mode_t mode, bool is_written, struct arena *arena);
 

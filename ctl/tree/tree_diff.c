@@ -18,6 +18,8 @@ struct diff_builder {
     const struct key_set *current;
     size_t content_at, attributes_at; /* where the last searches in `current` ended */
     struct buf attributes_key;
+    bool has_rollback;
+    struct slice restricted; /* the last outermost directory that loses readers; empty: none */
 };
 
 static struct slice current_key_at(const void *set, size_t at)
@@ -49,19 +51,42 @@ static void add_target(struct tree_diff *d, const struct target_key *w)
     d->targets[d->target_count++] = *w;
 }
 
-/* Adds the attribute key of a file or directory marker to the target. is_written says that its own key will be written. */
-static void diff_attributes(struct diff_builder *m, const struct entry *old, mode_t mode, bool is_written)
+/* An automatic rollback must restore the old file ID, so the publication has to leave that ID for it. */
+static bool loses_readers(const struct diff_builder *m, const struct entry *old, mode_t mode)
 {
-    bool rewrites_link = is_written && old->kind == ENTRY_LINK;
-    struct target_key w = {.is_written = rewrites_link || mode != old->mode};
+    struct entry new = *old;
+
+    new.mode = mode;
+    if (entry_loses_readers(old, &new))
+        return true;
+    return m->has_rollback && entry_loses_readers(&new, old);
+}
+
+static bool is_restricted(const struct diff_builder *m, struct slice key)
+{
+    return m->restricted.len && slice_has_prefix(key, m->restricted);
+}
+
+/* Adds the attribute key of a file or directory marker to the target. is_written says that its own key will be written. */
+static void diff_attributes(struct diff_builder *m, struct entry old, mode_t mode, bool is_written)
+{
+    bool sets_mode = (is_written && old.kind == ENTRY_LINK) || mode != old.mode;
+    bool needs_new_id = is_written && old.kind == ENTRY_FILE && (is_restricted(m, old.key) || loses_readers(m, &old, mode));
+    struct target_key w = {.is_written = sets_mode || needs_new_id};
     CLEANUP(buf_fini) struct buf key = {0};
 
-    if (!w.is_written && !old->attributes && !old->file_id)
+    if (old.kind == ENTRY_DIR && !is_restricted(m, old.key) && loses_readers(m, &old, mode))
+        m->restricted = old.key;
+    if (!w.is_written && !old.attributes && !old.file_id)
         return;
-    attributes_key(S_ISDIR(mode), old->key, &key);
+    attributes_key(S_ISDIR(mode), old.key, &key);
     w.key = arena_copy(&m->d->arena, buf_slice(&key));
-    if (w.is_written)
-        w.value = entry_encode_mode(old, key_set_find(m->current, w.key), mode, is_written, &m->d->arena);
+    if (needs_new_id)
+        old.file_id = entry_next_id(&old);
+    if (sets_mode)
+        w.value = entry_encode_mode(&old, key_set_find(m->current, w.key), mode, is_written, &m->d->arena);
+    else if (needs_new_id)
+        w.value = entry_encode_id(&old, key_set_find(m->current, w.key), &m->d->arena);
     add_target(m->d, &w);
 }
 
@@ -70,7 +95,7 @@ static void diff_directory_mode(struct diff_builder *m, const struct entry *e)
 {
     struct entry old = find_entry(m, e->key, true);
 
-    diff_attributes(m, &old, e->directory_mode, true);
+    diff_attributes(m, old, e->directory_mode, true);
     if (old.mode != e->directory_mode)
         summary_add(&m->d->summary,
                     (struct summary_line){e->key, key_set_has_prefix(m->current, e->key) ? old.mode : 0, e->directory_mode, false});
@@ -87,7 +112,7 @@ static void diff_entry(struct diff_builder *m, const struct entry *e, bool is_em
     if (is_dir && !old.kv && !is_empty && e->mode == entry_default_mode(true))
         return;
     add_target(m->d, &(struct target_key){.key = e->key, .value = e->value, .is_written = is_written});
-    diff_attributes(m, &old, e->mode, is_written);
+    diff_attributes(m, old, e->mode, is_written);
     if (e->directory_mode)
         diff_directory_mode(m, e);
     if (removes_file)
@@ -264,7 +289,7 @@ static void add_writes(const struct diff_builder *m, struct step_list *steps)
 
 void tree_diff_compute(struct tree_diff *d, const struct key_set *current, const struct tree *tree, struct changes *ch)
 {
-    struct diff_builder m = {.d = d, .root = tree->prefix, .current = current};
+    struct diff_builder m = {.d = d, .root = tree->prefix, .current = current, .has_rollback = ch->confirm_seconds > 0};
 
     *d = (struct tree_diff){0};
     arena_init(&d->arena);

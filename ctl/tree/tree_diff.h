@@ -24,7 +24,7 @@ struct tree_diff {
 
 /*
  * Adds the writes to `ch`, with the condition that `current`, the keys of a comparable listing, is unchanged. Both results point into
- * `current` and `tree`, and `ch` points into d.
+ * `current` and `tree`, and `ch` points into d. ch->confirm_seconds must be set.
  */
 void tree_diff_compute(struct tree_diff *d, const struct key_set *current, const struct tree *tree, struct changes *ch);
 void tree_diff_fini(struct tree_diff *d);

@@ -283,27 +283,74 @@ static bool replaces_file(const struct undo *u, const struct undo_file *f, const
     return before->kv->create_revision != now->kv->create_revision || before->file_id != now->file_id;
 }
 
+/* Returns the mode of a file that keeps its later attributes. */
+static mode_t merged_mode(const struct undo_file *f, const struct entry *before, const struct entry *now)
+{
+    return now->attributes->mode == f->written_mode ? before->mode : now->mode;
+}
+
+/* Returns whether the undo gives an existing file or directory a mode or an owner that excludes some of its readers. */
+static bool loses_readers(const struct undo *u, const struct undo_file *f, const struct entry *before, const struct entry *now)
+{
+    struct entry after = *before;
+
+    if (!f->are_attributes_changed && !is_directory(f))
+        return false;
+    if (keeps_later_attributes(u, now)) {
+        after = *now;
+        after.mode = merged_mode(f, before, now);
+    }
+    return entry_loses_readers(now, &after);
+}
+
+/* Returns whether the undo writes content that the file's open descriptors must not get. */
+static bool needs_new_id(const struct undo *u, const struct undo_file *f, const struct entry *before, const struct entry *now)
+{
+    if (!f->is_changed || now->kind != ENTRY_FILE)
+        return false;
+    return f->is_restricted || loses_readers(u, f, before, now);
+}
+
+/* Marks the files below the directories that lose readers. */
+static void mark_restricted(struct undo *u)
+{
+    struct slice restricted = {0};
+
+    for (struct undo_file *f = u->list; f < u->list + u->count; f++) {
+        struct entry before, now;
+        f->is_restricted = restricted.len && slice_has_prefix(f->key, restricted);
+        if (f->is_restricted || !is_directory(f))
+            continue;
+        before = entry_of_key(u->before, f->key, true, &u->arena);
+        now = entry_of_key(u->now, f->key, true, &u->arena);
+        if (loses_readers(u, f, &before, &now))
+            restricted = f->key;
+    }
+}
+
 /* Finds the step for the attributes of a file that exists after the undo. */
-static void restore_attributes(struct undo *u, const struct undo_file *f, const struct entry *before, const struct entry *now,
+static void restore_attributes(struct undo *u, const struct undo_file *f, const struct entry *before, struct entry now,
                                struct undo_steps *s)
 {
     /* raftd requires an automatic rollback to restore the exact attributes (raftd/state/auth/rollback_rules.h). */
-    bool keeps_old_id = !now->kv || u->rev == PENDING_REV;
-    bool is_replaced = !keeps_old_id && replaces_file(u, f, before, now);
-    uint64_t id = now->file_id;
+    bool keeps_old_id = !now.kv || u->rev == PENDING_REV;
+    bool is_replaced = !keeps_old_id && replaces_file(u, f, before, &now);
+    bool has_new_id = is_replaced || (!keeps_old_id && needs_new_id(u, f, before, &now));
+    bool keeps_attributes = now.kv && !is_replaced && !f->are_attributes_changed;
+    const Mvccpb__KeyValue *stored = key_set_find(u->now, f->attributes);
 
-    if (now->kv && !is_replaced && !f->are_attributes_changed)
+    if (keeps_attributes && !has_new_id)
         return;
-    if (is_replaced)
-        id = entry_next_id(now);
+    if (has_new_id)
+        now.file_id = entry_next_id(&now);
     else if (keeps_old_id)
-        id = before->attributes ? before->file_id : 0;
-    if (!is_replaced && keeps_later_attributes(u, now)) {
-        mode_t mode = now->attributes->mode == f->written_mode ? before->mode : now->mode;
-        s->attributes.value = entry_encode_mode(now, key_set_find(u->now, f->attributes), mode, f->is_changed, &u->arena);
-    } else {
-        s->attributes.value = old_attributes(u, f, before, now, id);
-    }
+        now.file_id = before->attributes ? before->file_id : 0;
+    if (keeps_attributes)
+        s->attributes.value = entry_encode_id(&now, stored, &u->arena);
+    else if (!is_replaced && keeps_later_attributes(u, &now))
+        s->attributes.value = entry_encode_mode(&now, stored, merged_mode(f, before, &now), f->is_changed, &u->arena);
+    else
+        s->attributes.value = old_attributes(u, f, before, &now, now.file_id);
     if (s->attributes.value.len)
         s->attributes.act = UNDO_PUT;
     else
@@ -324,7 +371,7 @@ static void undo_find_steps(struct undo *u, const struct undo_file *f, struct un
         s.file.act = UNDO_DELETE;
     }
     if (f->is_changed ? before.kv : now.kv)
-        restore_attributes(u, f, &before, &now, &s);
+        restore_attributes(u, f, &before, now, &s);
     else if (s.attributes.rev)
         s.attributes.act = UNDO_DELETE;
     *ret_steps = s;
@@ -447,6 +494,7 @@ static struct slice build_steps(struct undo *u, bool is_required, struct step_li
     size_t count = undo_list_stamps(u, &stamps);
 
     steps->restores = true;
+    mark_restricted(u);
     for (size_t i = 0; i < u->count; i++) {
         struct undo_steps s;
         undo_find_steps(u, &u->list[i], &s);

@@ -16,6 +16,7 @@ struct undo_file {
     bool is_changed, is_removed;
     bool are_attributes_changed, are_attributes_removed;
     mode_t written_mode; /* in those attributes, or 0; known only after undo_save */
+    bool is_restricted;  /* the undo takes readers from a directory above it; known only once the steps are built */
 };
 
 struct undo {

@@ -5,9 +5,12 @@ import concurrent.futures
 import contextlib
 import os
 import pathlib
+import stat
 import subprocess
 import tempfile
 
+import h2c
+import kv
 import pytest
 import raftctl
 from access.half_watch import HalfWatch
@@ -27,15 +30,36 @@ UNKNOWN = 2  # a gRPC code
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 
 
-@pytest.fixture
-def publish(store, prefix, tmp_path):
+@pytest.fixture(params=["in place", pytest.param("raftctl", marks=pytest.mark.full)])
+def publish(request, store, prefix, tmp_path):
+    """raftctl replaces a file that becomes private. Up to 0.11.0, it wrote that file in place too."""
+
     def run(content, mode):
         (tmp_path / "f").write_bytes(content)
         (tmp_path / "f").chmod(mode)
         raftctl.run(store, "publish", tmp_path, f"{prefix}app")
 
+    def write_in_place(content, mode):
+        key = f"{prefix}app/f"
+        found = h2c.parse(store.leader().call(kv.RANGE, kv.get_message(key))).get(2)
+        if not found:
+            return run(content, mode)
+        old = h2c.parse(found[0])
+        puts = [(key, content)] * (old.get(5, [b""])[0] != content)
+        if mode != modes[-1]:
+            puts.append((f"\0attr:{prefix}app/\0f", h2c.field(1, old[2][0]) + h2c.field(2, stat.S_IFREG | mode)))
+        return store.leader().call(kv.TXN, b"".join(h2c.field(2, h2c.field(2, kv.put_message(*put))) for put in puts))
+
+    def change(content, mode):
+        (write_in_place if request.param == "in place" else run)(content, mode)
+        modes.append(mode)
+
+    modes = []
     tmp_path.chmod(0o755)
-    return run
+    return change
+
+
+only_in_place = pytest.mark.parametrize("publish", ["in place"], indirect=True)
 
 
 def check_whole(mount):
@@ -301,6 +325,7 @@ def test_a_local_chmod_shows_no_earlier_secret(store, mount_on, publish, keys):
         check_whole(mount)
 
 
+@only_in_place
 def test_a_whole_revision_is_read_without_the_store(store, mount_on, publish):
     publish(*PUBLIC)
     with Gateway(store.leader().client_port) as proxy:
@@ -343,6 +368,7 @@ def test_an_open_file_is_read_without_the_store_after_a_chmod(store, mount_on, p
                 assert read(mount.at("app/f")) == PUBLIC[0]
 
 
+@only_in_place
 def test_an_open_file_is_read_without_the_store_after_a_publication_with_a_new_mode(store, mount_on, publish, keys):
     """The event of the attributes arrives first."""
     publish(*PUBLIC)
