@@ -7,7 +7,6 @@ root is "". An Answer is true if one version since its floor has all of its fact
 
 import bisect
 import collections
-import itertools
 import stat
 import typing
 import zlib
@@ -87,13 +86,6 @@ class History:
     def has_lost_directory(self, path, floor):
         """Returns whether a directory at or above the path was removed, moved or replaced after that revision."""
         return bool(path) and (self._replaced.get(path, 0) > floor or self.has_lost_directory(path.rpartition("/")[0], floor))
-
-    def has_overwritten(self, path, floor, content, **facts):
-        """Returns whether a revision after the floor wrote this content into a file that had these facts."""
-        for (_, before), (revision, after) in itertools.pairwise(self.versions(path)):
-            if revision > floor and after.get("content") == content:
-                return has_facts(before, {**facts, "identity": after["identity"]})
-        return False
 
     def objection(self, answer):
         """Returns why the answer is wrong, or None."""

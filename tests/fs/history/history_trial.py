@@ -48,8 +48,6 @@ INIT_OPTIONS = ["_netdev", "nofail", "allow_other", "wait=86400"]  # of raftctl 
 SOON = ["delayed-invalidations"]
 IS_ROOT = os.geteuid() == 0
 EMPTY_LISTING = Tolerance("history: a directory that is removed after its open lists nothing, as on a disk")
-EARLY_OPEN = Tolerance("history: a user who opened a file while it was empty and public reads its first content, as on a disk")
-RACING_OPEN = Tolerance("history: with inotify, one open that races with a private overwrite reads the new content, as on a disk")
 STALE_NAME = Tolerance("history: a call fails with ESTALE while a directory of its path is replaced")
 
 Observer = collections.namedtuple("Observer", "name mount link readers opens_files cache clock")
@@ -91,7 +89,6 @@ class Trial(contextlib.ExitStack):
         self._history = History(PREFIX, (os.geteuid(), os.getegid()))
         self._committed = scratch / "committed"
         self._objections = collections.defaultdict(list)
-        self._racing_opens = {}  # by the name of a mount with inotify: the secrets that its strangers have read
 
     def run(self, rounds):
         """Fails after the first round with a wrong answer."""
@@ -155,8 +152,6 @@ class Trial(contextlib.ExitStack):
             program = str(self._scratch / f"apart{number}")
             pathlib.Path(program).write_text(f'#!/bin/sh\nexec unshare --pid --fork --kill-child "{self._raftfs}" "$@"\n')
             os.chmod(program, 0o755)
-        if "inotify" in options:
-            self._racing_opens[name] = set()
         habits = draw_habits(generator, options, is_apart) if number else [("list", PLAIN)]
         print(f"{name}: options {options}, own PID namespace: {is_apart}, readers {habits}")
         link = self.enter_context(FaultyLink(generator.choice(self._cluster.nodes).client_port))
@@ -436,29 +431,15 @@ class Trial(contextlib.ExitStack):
 
     # ---- judging ----
 
-    def _may_have_opened_before(self, name, answer):
-        """With inotify, a descriptor can follow an overwrite. But an open that begins after its thread has seen the secret must fail."""
-        secret = answer.call, answer.path, answer.facts["content"]
-        if name not in self._racing_opens or secret in self._racing_opens[name]:
-            return False
-        self._racing_opens[name].add(secret)
-        return self._has_overwritten_public_file(answer)
-
-    def _has_overwritten_public_file(self, answer, **facts):
-        return self._history.has_overwritten(answer.path, answer.floor, answer.facts["content"], is_public=True, **facts)
-
-    def _is_tolerated(self, name, answer):
+    def _is_tolerated(self, answer):
         if answer.facts == {"names": ()}:
             return EMPTY_LISTING.accepts(not self._history.objection(answer._replace(facts={"kind": ABSENT})))
-        if answer.facts.get("is_public"):
-            was_empty = EARLY_OPEN.accepts(self._has_overwritten_public_file(answer, size=0))
-            return was_empty or RACING_OPEN.accepts(self._may_have_opened_before(name, answer))
         return STALE_NAME.accepts(answer.facts == {"error": "ESTALE"} and self._history.has_lost_directory(answer.path, answer.floor))
 
     def _judge(self, name, answers):
         self.judged += len(answers)
         for answer in answers:
-            if (objection := self._history.objection(answer)) and not self._is_tolerated(name, answer):
+            if (objection := self._history.objection(answer)) and not self._is_tolerated(answer):
                 self._objections[name, answer.call, answer.facts.get("error")].append(objection)
 
     def _report(self):

@@ -78,19 +78,3 @@ def test_attributes_stay_with_their_file():
 def test_a_write_replaces_nothing():
     history = history_of([("/t/d/", b""), ("/t/f", b"1")], [("/t/f", b"2"), ("/t/d/", None), ("/t/d/", b"")])
     assert [history.has_lost_directory(*case) for case in (("f", 2), ("d/g", 2), ("d/g", 3))] == [False, True, False]
-
-
-@pytest.mark.parametrize(("old", "floor", "expected"), [(b"", 2, True), (b"", 3, False), (b"open", 2, False)])
-def test_a_secret_fills_an_empty_file_only_after_the_floor(old, floor, expected):
-    history = history_of([("/t/f", old)], [("/t/f", b"secret"), attributes("/t/f", stat.S_IFREG | 0o600, 2)])
-    assert history.has_overwritten("f", floor, digest(b"secret"), is_public=True, size=0) == expected
-
-
-@pytest.mark.parametrize(
-    ("between", "create_revision", "expected"),
-    [([("/other", b"")], 2, True), ([attributes("/t/f", stat.S_IFREG | 0o600, 2)], 2, False), ([("/t/f", None)], 4, False)],
-    ids=["overwritten", "private before", "new file"],
-)
-def test_a_secret_overwrites_a_public_file_only_in_one_revision(between, create_revision, expected):
-    history = history_of([("/t/f", b"open")], between, [("/t/f", b"secret"), attributes("/t/f", stat.S_IFREG | 0o600, create_revision)])
-    assert history.has_overwritten("f", 2, digest(b"secret"), is_public=True) == expected
