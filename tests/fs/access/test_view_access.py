@@ -243,6 +243,12 @@ def test_a_user_with_one_prefix_reads_its_history(limited):
     assert not os.path.exists(limited.at(".revisions/1000000"))
 
 
+def test_a_mount_without_a_watch_lets_a_read_of_one_revision_finish(node, limited):
+    before = current(limited)
+    etcdctl(node, "del /app/k")
+    assert run_as_user(limited, f"cat .revisions/{before}/app/k") == "first"
+
+
 def test_a_user_with_one_prefix_follows_it(node, limited):
     assert refusal(lambda: read(limited.at(".watch/%events"))) == errno.EACCES
     since = limited.at(".watch/%since", current(limited), "app/%events")
