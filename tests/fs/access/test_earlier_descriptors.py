@@ -4,13 +4,14 @@
 import contextlib
 import fcntl
 import os
+import subprocess
 
 import pytest
 import raftctl
 import servers
 from access.half_watch import HalfWatch
 from access.local_users import GROUP, UNIT_OPTIONS, USER, run_as_user
-from conftest import read, sh, wait_until
+from conftest import WAIT_SECONDS, read, sh, wait_until
 from gateway import Gateway
 from inotify.inotify_events import watching
 
@@ -181,6 +182,25 @@ def test_an_automatic_rollback_hides_its_secret(raftd, mount_on, prefix, tmp_pat
             wait_until("the rollback has run", lambda: raftctl.run(node, "get", f"{app.path}/f"))
             check_hidden(mount, file, b"", SECRET)
         mount.close()
+
+
+def test_the_rollback_of_a_failed_publication_hides_its_secret(store, mount_on, app, tmp_path):
+    """The host rejects the empty file, but only after the user has opened it."""
+    app.publish(SECRET, 0o600)
+    mount = mount_on(store.leader(), *UNIT_OPTIONS)
+    reload = f"cd {tmp_path}; test -s host/f || ! timeout {WAIT_SECONDS} cat opened"
+    os.mkfifo(tmp_path / "opened")
+    with subprocess.Popen(raftctl.command(store, "sync", app.path, tmp_path / "host", "--reload", reload)) as sync:
+        try:
+            wait_until("the host has reported", lambda: "applied" in app.ctl("rollout", app.path))
+            (tmp_path / "source/f").write_bytes(b"")
+            with subprocess.Popen(raftctl.command(store, "publish", tmp_path / "source", app.path, "--chmod=F644", "--wait")) as publish:
+                with open(tmp_path / "opened", "wb") as gate, opened_by_user(mount) as file:
+                    gate.close()
+                    assert publish.wait() != 0
+                    check_hidden(mount, file, b"", SECRET)
+        finally:
+            sync.terminate()
 
 
 def test_the_secret_does_not_wait_for_the_event_of_its_mode(store, mount_on, app):
