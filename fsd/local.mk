@@ -22,6 +22,7 @@ libfsd_pure_a_SOURCES = \
 	fsd/inode/page_pin.h \
 	fsd/inode/page_reads.c fsd/inode/page_reads.h \
 	fsd/inode/read_reuse.h \
+	fsd/inode/renumbering.c fsd/inode/renumbering.h \
 	fsd/inode/sharing.c fsd/inode/sharing.h \
 	fsd/client/key_permissions.c fsd/client/key_permissions.h \
 	fsd/client/recent_revisions.c fsd/client/recent_revisions.h \
@@ -72,7 +73,6 @@ libfsd_a_SOURCES = \
 	fsd/cache/names.c fsd/cache/names.h \
 	fsd/cache/open_files.c fsd/cache/open_files.h \
 	fsd/cache/readahead.c fsd/cache/readahead.h \
-	fsd/cache/renumbering.c fsd/cache/renumbering.h \
 	fsd/cache/revisions.c \
 	fsd/cache/state.c fsd/cache/state.h \
 	fsd/cache/growth.c fsd/cache/growth.h \

@@ -22,6 +22,7 @@
 #include "fsd/inode/listing_cache.h"
 #include "fsd/inode/page_pin.h"
 #include "fsd/inode/read_reuse.h"
+#include "fsd/inode/renumbering.h"
 #include "fskeys/attributes.h"
 #include "fskeys/view.h"
 
@@ -47,6 +48,7 @@ struct ino {
     bool retired;             /* stays what its readers opened; the name has another number */
     struct ino *heir;         /* of a retired one: the inode that the name leads to since; held */
     bool follows;             /* ... and its readers see what is appended there */
+    int64_t frozen_ns;        /* when an overwrite left its readers behind */
     bool is_postponed;        /* an append came while it was shrinking, and waits (fsd/cache/growth.h) */
     bool lacks_own_append;    /* the postponed data came while this mount was writing the file */
     bool is_private;          /* a retired one that gets every change (fsd/tree/watched_file.h, outdated_inode.h) */
@@ -68,7 +70,7 @@ struct ino {
     bool known; /* the fields below are what the watch keeps true; a directory: it is there */
     int64_t create_rev, mod_rev, version, lease;
     uint64_t file_id; /* with create_rev, it identifies the file (attributes.h); valid once attributes_rev is set */
-    uint16_t generation; /* counts the changes of st_ino (fsd/cache/renumbering.h) */
+    uint16_t generation; /* counts the changes of st_ino (renumbering.h) */
     int64_t create_time_ns, mod_time_ns;
     uint64_t size;
     struct blob *value; /* of mod_rev, or NULL: not here */
@@ -193,6 +195,7 @@ struct ino_table {
     uint64_t value_bytes, value_bytes_max;
     struct listing_cache kept;
     struct absent_names absent;
+    struct visitors visitors;
 };
 
 /* root_key: the mount's prefix. The root is there for good. */

@@ -63,7 +63,9 @@ void known_name_remember_absent(struct op *op)
 bool known_name_recall_absent(struct op *op)
 {
     const struct fs *fs = op->fs;
-    int64_t rev = fs->teller.loses_invalidations ? absent_names_find(&fs->table.absent, op->parent->id, buf_slice(&op->key), loop_now_ns(fs->loop)) : 0;
+    int64_t rev = fs->teller.loses_invalidations
+                      ? absent_names_find(&fs->table.absent, op->parent->id, buf_slice(&op->key), loop_now_ns(fs->loop))
+                      : 0;
 
     if (!rev || !heard_allows(&fs->store->heard, buf_slice(&op->key), rev))
         return false;

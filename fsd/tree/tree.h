@@ -66,20 +66,20 @@ void fs_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t n
 /* op->own of an open, create, mknod, mkdir or symlink. */
 struct opening {
     struct fuse_file_info fi;
-    bool wants_handle;    /* the request is a create */
-    bool made;            /* the create has made the file */
-    bool is_creator;      /* the create has made the file as a pending one */
-    uint64_t checked_ino; /* of an open: the inode whose modes the kernel has checked */
-    bool is_staged;       /* the new file is to be staged (staging.h) */
-    mode_t mode;          /* of the new file, with its type */
-    struct blob *target;  /* of a new symbolic link; holds a reference */
-    int64_t lease;        /* to attach the new file to, or 0 */
-    int64_t marker_rev;   /* when creating %empty: the create revision of the directory marker that becomes the file, or 0 */
-    uint64_t marker_id;   /* the ID that this file gets (attributes.h) */
-    struct ino *seat;     /* the kernel's inode if the name leads to another one by now; held; may be NULL */
-    bool may_be_retry;    /* an open of the key by this process ID had got ESTALE when the request arrived */
+    bool wants_handle;     /* the request is a create */
+    bool made;             /* the create has made the file */
+    bool is_creator;       /* the create has made the file as a pending one */
+    uint64_t checked_ino;  /* of an open: the inode whose modes the kernel has checked */
+    bool is_staged;        /* the new file is to be staged (staging.h) */
+    mode_t mode;           /* of the new file, with its type */
+    struct blob *target;   /* of a new symbolic link; holds a reference */
+    int64_t lease;         /* to attach the new file to, or 0 */
+    int64_t marker_rev;    /* when creating %empty: the create revision of the directory marker that becomes the file, or 0 */
+    uint64_t marker_id;    /* the ID that this file gets (attributes.h) */
+    struct ino *seat;      /* the kernel's inode if the name leads to another one by now; held; may be NULL */
+    bool may_be_retry;     /* an open of the key by this process ID had got ESTALE when the request arrived */
     bool has_tested_store; /* the store has just shown that it takes writes (emptying.h) */
-    int64_t needed_rev;   /* with a seat: the file's revision when the open was first ready to reply */
+    int64_t needed_rev;    /* with a seat: the file's revision when the open was first ready to reply */
 };
 
 /* Returns whether an open with these flags can change the file. O_RDONLY | O_TRUNC does. */

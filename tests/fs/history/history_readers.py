@@ -24,6 +24,7 @@ PLAIN, LINEARIZABLE = "", ".linearizable"
 STRANGER = 65534  # owns no file, and is in no file's group
 CHUNK_BYTES = 1 << 21
 HELD_FILES = 3
+HELD_OPEN = "open of a file that stays open"
 PAUSES_SECONDS = 0, 0, 0.001, 0.01
 BURST_PAUSES_SECONDS = 0, 0, 0, 0.001
 BURST_HABITS = {"list": "read", "check": "read"}  # what these readers do while there is only one file
@@ -190,6 +191,7 @@ class Reader:
             floor = self._floor()
             with contextlib.suppress(OSError):  # the other habits judge failed opens
                 self._held.append((os.open(os.path.join(self._root, path), os.O_RDONLY | os.O_NOFOLLOW), path, floor))
+                self._record(HELD_OPEN, path, floor, {})
             self.close_files(keep=HELD_FILES)
             return
         fd, path, floor = self._random.choice(self._held)

@@ -30,7 +30,7 @@ from history_changes import DIRECTORIES, FILES, NAMES, PREFIX, Changes
 from history_link import FaultyLink
 from history_oracle import ABSENT, DIRECTORY, FILE, LINK, Answer, History, Key
 from history_outage import Outage, finish, list_until_broken
-from history_readers import LINEARIZABLE, PLAIN, Readers, facts_of
+from history_readers import HELD_OPEN, LINEARIZABLE, PLAIN, Readers, facts_of
 from tolerances import Tolerance
 from waiting import PATIENCE_SECONDS, wait_until
 
@@ -49,6 +49,8 @@ SOON = ["delayed-invalidations"]
 IS_ROOT = os.geteuid() == 0
 EMPTY_LISTING = Tolerance("history: a directory that is removed after its open lists nothing, as on a disk")
 STALE_NAME = Tolerance("history: a call fails with ESTALE while a directory of its path is replaced")
+RENUMBERED = Tolerance("history: a file that a reader has held open has another generation in its inode number")
+GENERATIONS = 1 << 16
 
 Observer = collections.namedtuple("Observer", "name mount link readers opens_files cache clock")
 
@@ -89,6 +91,7 @@ class Trial(contextlib.ExitStack):
         self._history = History(PREFIX, (os.geteuid(), os.getegid()))
         self._committed = scratch / "committed"
         self._objections = collections.defaultdict(list)
+        self._held = set()  # (observer's name, path) of the files that were kept open in the plain tree
 
     def run(self, rounds):
         """Fails after the first round with a wrong answer."""
@@ -292,6 +295,7 @@ class Trial(contextlib.ExitStack):
         answers = [observer.readers.stop() for observer in active]
         self._record_history()
         for observer, own in zip(active, answers, strict=True):
+            self._held |= {(observer.name, answer.path) for answer in own if answer.call == HELD_OPEN}
             self._judge(observer.name, own)
 
     def _read_during_burst(self):
@@ -476,11 +480,16 @@ class Trial(contextlib.ExitStack):
             with self._mount(link.url, [f"keep={copy}"]) as mount:
                 self._check_tree(f"the offline cache of {observer.name}", mount, seconds=0)
 
+    def _has_same_number(self, name, found, expected):
+        difference = found.facts.get("inode", 0) ^ expected.facts.get("inode", 0)
+        return not difference or RENUMBERED.accepts(difference < GENERATIONS and (name, found.path) in self._held)
+
     def _check_identities(self, name, mount, fresh):
         """The history has neither inode numbers nor times, so a fresh mount is their oracle. etcd stores no times."""
         for found, expected in zip(self._survey(mount, identity, FILE), fresh, strict=True):
             self.judged += 1
-            if any(found.facts.get(fact) != expected.facts.get(fact) for fact in ["inode"] + ["mtime"] * (not self._is_etcd)):
+            has_other_time = not self._is_etcd and found.facts.get("mtime") != expected.facts.get("mtime")
+            if has_other_time or not self._has_same_number(name, found, expected):
                 self._objections[name, found.call].append(f"/{found.path} has {found.facts}, but {expected.facts} on a fresh mount")
 
     def _check_convergence(self, is_last):

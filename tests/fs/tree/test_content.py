@@ -3,6 +3,7 @@
 
 import contextlib
 import errno
+import fcntl
 import functools
 import itertools
 import logging.handlers
@@ -319,8 +320,10 @@ def test_an_open_file_and_its_replacement_are_different_inodes(readable, reader,
 
 @here_and_there
 def test_a_file_that_is_written_in_place_stays_the_same_file(readable, reader, handle):
+    """Without the lock, a reader that is left behind for a second would end that (test_renumbering.py)."""
     mount = readable[reader]
     fds = [handle(mount.at("f"))]
+    fcntl.flock(fds[0], fcntl.LOCK_SH)
     for i in range(5):
         write(readable[0].at("f"), b"%d" % i * 3)
         wait_until("the new value is seen", lambda i=i: read(mount.at("f")) == b"%d" % i * 3)

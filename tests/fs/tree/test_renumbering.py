@@ -11,6 +11,7 @@ import subprocess
 import pytest
 from conftest import read, refusal, sh, wait_until, write
 from late_events import opened
+from stalls import one_thread
 from timers import catch_up
 
 READER_SECONDS = 1
@@ -93,11 +94,34 @@ def test_only_a_file_with_a_reader_left_behind_gets_a_new_number(mount, there):
 
 
 def test_a_passing_reader_changes_no_number(mount, there):
-    """cp rejects a file whose number changes between its stat(2) and its fstat(2)."""
     overwrite(mount, there, b"old")
     with mount.clock.slowed(1000), opened(mount.at("f")) as fd:
         write(mount.at("f"), b"new")
         assert number(mount.at("f")) == os.fstat(fd).st_ino
+
+
+def test_the_number_does_not_change_during_a_copy(mount, there):
+    """cp rejects a file whose number changes between its stat(2) and its fstat(2)."""
+
+    def begin_copy():
+        return number(mount.at("f"))
+
+    def end_copy():
+        with opened(mount.at("f")) as fd:
+            return os.fstat(fd).st_ino
+
+    overwrite(mount, there, b"old")
+    with opened(mount.at("f")), one_thread() as cp:
+        age_readers(mount)
+        first = cp.submit(begin_copy).result()
+        with mount.clock.slowed(10_000):
+            write(mount.at("f"), b"new")
+            assert cp.submit(end_copy).result() == first
+            mount.clock.advance(0.06)
+            assert cp.submit(begin_copy).result() == first
+            mount.clock.advance(0.06)
+            assert number(mount.at("f")) == cp.submit(end_copy).result() == first
+            wait_until("the number changes after the close", lambda: number(mount.at("f")) != first)
 
 
 @pytest.mark.parametrize("keeper", ["writer", "flock", "fcntl"])

@@ -22,7 +22,7 @@ http {{
     server {{ listen unix:{address} sndbuf=16k; location / {{ root {root}; {settings} }} }}
 }}
 """
-READER_SECONDS = 1  # after which an overwrite gives the file a new inode number
+RENUMBERING_SECONDS = 2  # after which an overwrite gives the file a new inode number
 CACHE = "open_file_cache max=10; open_file_cache_valid 0;"
 
 pytestmark = pytest.mark.full
@@ -67,8 +67,9 @@ def test_a_cached_descriptor_is_replaced(store, mount_on, there, tmp_path, clock
     with serving(mount, tmp_path, way_out, CACHE) as get:
         assert get().read() == b"limit=100\n"
         for content in (b"limit=5\n", b"limit=6\n", b"limit=1000\n"):
-            clock.advance(READER_SECONDS)
             change(there, mount, way_out, content)
+            clock.advance(RENUMBERING_SECONDS)
+            mount.counters()
             assert get().read() == content
 
 
