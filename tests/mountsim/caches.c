@@ -202,6 +202,10 @@ static void invalidate_inode(const struct fuse_notify_inval_inode_out *n)
     struct inode *i = find_inode(n->ino);
 
     TRACE("        invalidate %u%s", (unsigned)(n->ino % 1000), n->off >= 0 ? " with its pages" : "");
+    if (!i && device_has_unstored_reply()) {
+        TRACE("        the kernel lacks that inode, which a reply may be about to bring");
+        world.lost_notice_ns = world.now_ns;
+    }
     if (!i)
         return;
     inode_note_change(i);

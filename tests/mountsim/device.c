@@ -34,6 +34,7 @@ static struct {
     int fds[2]; /* the mount's end, which is always readable, and the other */
     struct buf unread;
     uint64_t unique;
+    unsigned unstored_replies;
     LIST_HEAD(, waiter) waiters;
     void (*notice_fn)(int code, struct slice body);
     const struct fs *fs;
@@ -104,6 +105,7 @@ static void take_reply(const struct fuse_out_header *head, struct slice body)
         return;
     }
     w->is_answered = true;
+    all.unstored_replies++;
     w->error = -head->error;
     buf_append_slice(&w->reply, body);
     task_wake(w, draw_chance(world.plan.late_percent) ? draw_time_ns(NS_PER_MICROSECOND, WAKE_NS_MAX) : 0);
@@ -184,6 +186,7 @@ int device_call(const struct caller *c, const struct request *r, struct buf *ret
         queue(c, &(struct request){.opcode = FUSE_INTERRUPT, .head = slice_of(&w.unique, sizeof w.unique)});
         signal_ns = INT64_MAX;
     }
+    all.unstored_replies--;
     if (w.error)
         TRACE("        %d %s: %s", c->pid, opcode_names[r->opcode], strerrorname_np(w.error));
     if (ret_reply) {
@@ -218,6 +221,21 @@ void device_send(const struct request *r, void (*done_fn)(void *arg), void *arg)
     w = mem_zero(sizeof *w);
     *w = (struct waiter){.unique = unique, .done_fn = done_fn, .arg = arg};
     LIST_INSERT_HEAD(&all.waiters, w, link);
+}
+
+bool device_has_unstored_reply(void)
+{
+    return all.unstored_replies > 0;
+}
+
+bool device_has_release(void)
+{
+    const struct waiter *w;
+
+    LIST_FOREACH (w, &all.waiters, link)
+        if (w->done_fn)
+            return true;
+    return false;
 }
 
 bool device_is_idle(void)

@@ -44,6 +44,10 @@ int device_call(const struct caller *c, const struct request *r, struct buf *ret
 int device_call_fixed(const struct caller *c, const struct request *r, void *ret_reply, size_t size);
 /* Sends a request for which no process waits. done_fn gets arg at the reply; NULL: the request has none. */
 void device_send(const struct request *r, void (*done_fn)(void *arg), void *arg);
+/* Returns whether a process has a reply, but has yet to run and store it. */
+bool device_has_unstored_reply(void);
+/* Returns whether the RELEASE of a file or directory has no reply yet. */
+bool device_has_release(void);
 /* Returns whether every request has been read and answered. */
 bool device_is_idle(void);
 

@@ -48,12 +48,15 @@ static int try_chmod(const struct attempt *a, void *arg)
 {
     const struct path_call *call = arg;
     CLEANUP(inode_cleanup) struct inode *i = NULL;
-    struct fuse_setattr_in in = {.valid = FATTR_MODE, .mode = S_IFREG | call->mode};
+    struct fuse_setattr_in in = {
+        .valid = FATTR_MODE,
+    };
     struct fuse_attr_out out;
     int error = walk_path(a, call->path, &i);
 
     if (error)
         return error;
+    in.mode = (i->attr.mode & S_IFMT) | call->mode;
     rwlock_write(&i->lock);
     error = device_call_fixed(a->caller, &(struct request){.opcode = FUSE_SETATTR, .node = i->id, .head = slice_of(&in, sizeof in)}, &out,
                               sizeof out);

@@ -48,6 +48,11 @@ struct message {
     int64_t due_ns;
 };
 
+/* A period in which a message is late. */
+struct delay {
+    int64_t from_ns, to_ns;
+};
+
 static struct {
     struct grpc_server *server;
     int fds[CONNECTIONS_MAX]; /* copies of the server's ends, the newest at next_fd - 1 */
@@ -59,6 +64,9 @@ static struct {
     int64_t up_ns;           /* when the link was last up, if it is not now */
     int64_t restore_rev;     /* history_restore_rev() at the newest connection */
     bool is_prompt;
+    unsigned watch_messages; /* in the queue */
+    struct delay *delays;    /* in order, and without overlap */
+    size_t delay_count, delay_cap;
 } all;
 
 /* ---- messages ---- */
@@ -69,12 +77,31 @@ static void relay_unref(struct relay *r)
         free(r);
 }
 
+static bool is_watch(const struct relay *r)
+{
+    return strcmp(r->method->path, PATH_WATCH) == 0;
+}
+
+static void note_delay(int64_t due_ns)
+{
+    struct delay *last = all.delay_count ? &all.delays[all.delay_count - 1] : NULL;
+
+    if (last && last->to_ns >= world.now_ns) {
+        last->to_ns = due_ns > last->to_ns ? due_ns : last->to_ns;
+        return;
+    }
+    all.delays = mem_grow(all.delays, &all.delay_cap, all.delay_count + 1, sizeof *all.delays);
+    all.delays[all.delay_count++] = (struct delay){world.now_ns, due_ns};
+}
+
 static int64_t draw_due_ns(int64_t earliest_ns)
 {
     int64_t due_ns = world.now_ns + TRANSIT_NS;
 
     if (!all.is_prompt && draw_chance(world.plan.late_percent))
         due_ns += draw_time_ns(TRANSIT_NS, world.plan.has_faults && draw_chance(LONG_DELAY_PERCENT) ? LONG_DELAY_NS_MAX : DELAY_NS_MAX);
+    if (due_ns > world.now_ns + TRANSIT_NS)
+        note_delay(due_ns);
     if (due_ns > world.now_ns + DELAY_NS_MAX + TRANSIT_NS && due_ns > all.failed_ns)
         all.failed_ns = due_ns; /* the mount can take a long delay for an outage */
     return due_ns > earliest_ns ? due_ns : earliest_ns;
@@ -87,6 +114,7 @@ static struct message *queue(struct relay *r, enum message_kind kind, struct sli
     *m = (struct message){.relay = r, .kind = kind, .due_ns = due_ns};
     buf_append_slice(&m->bytes, bytes);
     r->refs++;
+    all.watch_messages += is_watch(r);
     TAILQ_INSERT_TAIL(&all.messages, m, link);
     world.activity++;
     return m;
@@ -95,11 +123,6 @@ static struct message *queue(struct relay *r, enum message_kind kind, struct sli
 static const char *short_name(const struct relay *r)
 {
     return strrchr(r->method->path, '/') + 1;
-}
-
-static bool is_watch(const struct relay *r)
-{
-    return strcmp(r->method->path, PATH_WATCH) == 0;
 }
 
 static void trace_response(const struct relay *r, struct slice bytes)
@@ -259,6 +282,8 @@ int64_t link_run(void)
 {
     int64_t next_ns = INT64_MAX;
 
+    if (store_serves_old_revisions() && all.failed_ns < world.now_ns)
+        all.failed_ns = world.now_ns;
     for (struct message *m = TAILQ_FIRST(&all.messages), *next; m && all.state != LINK_SILENT; m = next) {
         next = TAILQ_NEXT(m, link);
         if (m->due_ns > world.now_ns) {
@@ -271,6 +296,7 @@ int64_t link_run(void)
             return world.now_ns;
         }
         TAILQ_REMOVE(&all.messages, m, link);
+        all.watch_messages -= is_watch(m->relay);
         pass(m);
         relay_unref(m->relay);
         buf_fini(&m->bytes);
@@ -369,6 +395,23 @@ enum link_state link_get_state(void)
 bool link_has_failed_since(int64_t ns)
 {
     return all.state != LINK_UP || all.failed_ns >= ns;
+}
+
+int64_t link_delay_since_ns(int64_t ns)
+{
+    int64_t sum_ns = 0;
+
+    for (size_t at = all.delay_count; at-- > 0 && all.delays[at].to_ns > ns;) {
+        struct delay d = all.delays[at];
+
+        sum_ns += (d.to_ns < world.now_ns ? d.to_ns : world.now_ns) - (d.from_ns > ns ? d.from_ns : ns);
+    }
+    return sum_ns;
+}
+
+bool link_has_undelivered_events(void)
+{
+    return all.state != LINK_UP || all.watch_messages || store_serves_old_revisions() || link_predates_restore();
 }
 
 bool link_is_down_since(int64_t ns)

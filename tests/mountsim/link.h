@@ -11,6 +11,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/clock.h"
+
+#define RECONNECT_NS (2 * NS_PER_S) /* the mount notices within this time that the link is back */
+
 enum link_state {
     LINK_UP,
     LINK_SILENT,  /* connections stay, but no message passes */
@@ -24,8 +28,12 @@ int link_connect(void);
 bool link_predates_restore(void);
 void link_set_state(enum link_state state);
 enum link_state link_get_state(void);
-/* Returns whether the link has been down, or has delayed a message for long, at any moment since that time. */
+/* Returns whether the link has been down, has delayed a message for long, or has led to a lagging replica since that time. */
 bool link_has_failed_since(int64_t ns);
+/* Returns for how long since that time a message has been late. */
+int64_t link_delay_since_ns(int64_t ns);
+/* Returns whether the store may have events that the mount has not got. */
+bool link_has_undelivered_events(void);
 /* Returns whether the link has been down all the time since then. */
 bool link_is_down_since(int64_t ns);
 /* Closes the connections. The next ones may lead to another member. A request that is on its way may still reach the old one. */

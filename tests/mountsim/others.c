@@ -8,6 +8,7 @@
 #include "fskeys/request.h"
 #include "fskeys/wait_queue.h"
 #include "proto/wire.h"
+#include "tests/mountsim/appends.h"
 #include "tests/mountsim/contents.h"
 #include "tests/mountsim/history.h"
 #include "tests/mountsim/link.h"
@@ -20,7 +21,9 @@
 #define LEASE_SECONDS 100000
 #define PAUSE_NS_MAX (50 * NS_PER_MS)
 #define CHANGES_UNDER_LOCK_MAX 3u
-enum { FIELD_CREATE_REV = 1, FIELD_MODE = 2, FIELD_FILE_ID = 9 }; /* of proto/attributes.proto */
+#define RIVAL_PERCENT 10
+#define RIVAL_CHANGES_MAX 6u
+#define RIVAL_PAUSE_NS_MAX NS_PER_MS /* a few round trips */
 
 /* A path with what the store has of it. */
 struct stored {
@@ -32,6 +35,14 @@ struct stored {
 };
 
 static int64_t release_revs[LOCK_KINDS];
+static enum path drawn_path; /* by the last change of a file */
+static int64_t unlocked_ns;  /* INT64_MAX: a flock or fcntl lock is held */
+
+static struct {
+    enum path path;
+    bool is_aimed, is_paused;
+    bool is_drawing; /* the next file that a change draws is `path` */
+} rival;
 
 /* ---- keys ---- */
 
@@ -43,30 +54,21 @@ static void stored_fini(struct stored *s)
 
 static struct stored read_stored(enum path p)
 {
-    struct stored s = {.path = p, .mode = history_newest(p).mode};
-    CLEANUP(buf_fini) struct buf name = {0};
-    CLEANUP(arena_fini) struct arena arena;
-    struct attributes a;
+    struct stored s = {.path = p, .mode = history_newest(p).mode, .file_id = history_newest(p).file_id};
     struct mvcc_kv kv;
 
-    arena_init(&arena);
     path_key(p, &s.key);
     if (mvcc_get(store_keys(), buf_slice(&s.key), 0, true, &kv) != ST_OK)
         return s;
     s.create_rev = kv.create_rev;
     buf_append_slice(&s.value, kv.value);
-    attributes_key(false, buf_slice(&s.key), &name);
-    if (mvcc_get(store_keys(), buf_slice(&name), 0, true, &kv) != ST_OK)
-        return s;
-    attributes_read(&a, &(Mvccpb__KeyValue){.value = {kv.value.len, (uint8_t *)(uintptr_t)kv.value.data}, .mod_revision = kv.mod_rev}, 0,
-                    &arena);
-    s.file_id = attributes_id_of(&a, s.create_rev);
     return s;
 }
 
 static struct stored draw_file(void)
 {
-    return read_stored((enum path)draw(ORDINARY_FILES));
+    drawn_path = TAKE(rival.is_drawing) ? rival.path : (enum path)draw(ORDINARY_FILES);
+    return read_stored(drawn_path);
 }
 
 static void put(struct buf *txn, struct slice key, struct slice value)
@@ -82,14 +84,15 @@ static void erase(struct buf *txn, struct slice key)
 static void put_attributes(struct buf *txn, const struct stored *file, mode_t mode, uint64_t file_id)
 {
     CLEANUP(buf_fini) struct buf name = {0}, message = {0};
+    bool is_dir = path_rows[file->path].is_dir;
 
-    attributes_key(false, buf_slice(&file->key), &name);
-    if (mode == FILE_MODE_DEFAULT && !file_id) {
+    attributes_key(is_dir, buf_slice(&file->key), &name);
+    if (mode == (is_dir ? DIR_MODE_DEFAULT : FILE_MODE_DEFAULT) && !file_id) {
         erase(txn, buf_slice(&name));
         return;
     }
     wire_int(&message, FIELD_CREATE_REV, file->create_rev);
-    wire_uint(&message, FIELD_MODE, S_IFREG | mode);
+    wire_uint(&message, FIELD_MODE, (is_dir ? S_IFDIR : S_IFREG) | mode);
     if (file_id) {
         wire_tag(&message, FIELD_FILE_ID, WIRE_FIXED64);
         put_le64(buf_reserve(&message, sizeof file_id), file_id);
@@ -111,7 +114,7 @@ static void put_new_content(struct buf *txn, const struct stored *file)
 {
     CLEANUP(buf_fini) struct buf content = {0};
 
-    content_append_new(&content, true);
+    content_append_for(&content, file->path);
     put(txn, buf_slice(&file->key), buf_slice(&content));
 }
 
@@ -186,11 +189,23 @@ static void change_mode(struct buf *txn)
         put_attributes(txn, &file, file.mode ^ 044, file.file_id);
 }
 
+/* The attributes of a directory belong to its marker, which a mount adds if it is missing. */
+static void change_directory_mode(struct buf *txn)
+{
+    CLEANUP(stored_fini) struct stored dir = read_stored(draw_chance(50) ? PATH_D : PATH_E);
+
+    if (!history_newest(dir.path).exists)
+        return;
+    if (!dir.create_rev)
+        put(txn, buf_slice(&dir.key), slice_of(NULL, 0));
+    put_attributes(txn, &dir, dir.mode ^ 055, 0);
+}
+
 static void append(struct buf *txn)
 {
     CLEANUP(stored_fini) struct stored log = read_stored(PATH_LOG);
 
-    content_append_new(&log.value, false);
+    content_append_record(&log.value);
     put(txn, buf_slice(&log.key), buf_slice(&log.value));
 }
 
@@ -268,6 +283,7 @@ static void rename_directory(struct buf *txn)
     }
     erase_directory(txn, &from);
     put(txn, buf_slice(&to.key), slice_of(NULL, 0));
+    put_attributes(txn, &to, from.mode, 0);
     put_stamp(txn, to.path, true);
 }
 
@@ -281,6 +297,7 @@ static const struct {
     {"delete", etcd_delete},
     {"publish", publish},
     {"chmod", change_mode},
+    {"chmod of a directory", change_directory_mode},
     {"append", append},
     {"unlink", unlink_file},
     {"rename", rename_file},
@@ -297,6 +314,19 @@ static void send_txn(const char *name, struct buf *txn)
     TRACE("another client: %s", name);
     store_call_now(PATH_TXN, buf_slice(txn));
     buf_clear(txn);
+}
+
+static void send_change(const char *name, void (*build_fn)(struct buf *txn))
+{
+    CLEANUP(buf_fini) struct buf txn = {0};
+    int64_t begun_rev;
+
+    store_run();
+    begun_rev = history_revision();
+    build_fn(&txn);
+    send_txn(name, &txn);
+    if (build_fn == append)
+        appends_note(world.last_content, begun_rev, true);
 }
 
 void others_init(void)
@@ -321,12 +351,47 @@ void others_init(void)
 
 void others_change(void)
 {
-    CLEANUP(buf_fini) struct buf txn = {0};
     unsigned which = draw_weighted(weights, COUNT_OF(changes));
 
-    store_run();
-    changes[which].build_fn(&txn);
-    send_txn(changes[which].name, &txn);
+    send_change(changes[which].name, changes[which].build_fn);
+    others_aim(drawn_path);
+}
+
+void others_aim(enum path p)
+{
+    if (rival.is_aimed || p > PATH_LOG || !draw_chance(RIVAL_PERCENT))
+        return;
+    rival.path = p;
+    rival.is_aimed = true;
+    task_wake(&rival, 0);
+}
+
+void others_pause_rival(bool pauses)
+{
+    rival.is_paused = pauses;
+}
+
+static void change_as_rival(void)
+{
+    if (rival.path == PATH_LOG) {
+        send_change("append", append);
+        return;
+    }
+    rival.is_drawing = true;
+    others_change();
+    rival.is_drawing = false;
+}
+
+void others_run_rival(int64_t until_ns)
+{
+    while (world.now_ns < until_ns) {
+        rival.is_aimed = false;
+        task_wait(&rival, until_ns);
+        for (unsigned left = 1 + draw(RIVAL_CHANGES_MAX); left && rival.is_aimed && !rival.is_paused; left--) {
+            change_as_rival();
+            task_sleep(draw_time_ns(RIVAL_PAUSE_NS_MAX / 16, RIVAL_PAUSE_NS_MAX));
+        }
+    }
 }
 
 void others_compact(void)
@@ -405,8 +470,10 @@ void others_change_under_lock(enum lock_kind kind)
     if (!buf_len(&take))
         return;
     send_txn("lock", &take);
-    if (kind != LOCK_CLAIM)
+    if (kind != LOCK_CLAIM) {
+        unlocked_ns = INT64_MAX;
         overwrite_locked_file();
+    }
     for (unsigned left = 1 + draw(CHANGES_UNDER_LOCK_MAX); left; left--) {
         task_sleep(draw_time_ns(NS_PER_MS / 10, PAUSE_NS_MAX));
         others_change();
@@ -415,6 +482,13 @@ void others_change_under_lock(enum lock_kind kind)
     store_run();
     send_txn("unlock", &release);
     release_revs[kind] = history_revision();
+    if (kind != LOCK_CLAIM)
+        unlocked_ns = world.now_ns;
+}
+
+bool others_have_locked_since(int64_t ns)
+{
+    return unlocked_ns >= ns;
 }
 
 void others_break_claim(void)

@@ -9,7 +9,10 @@
 
 #include "common/array.h"
 #include "common/cleanup.h"
+#include "tests/mountsim/appends.h"
 #include "tests/mountsim/contents.h"
+#include "tests/mountsim/errors.h"
+#include "tests/mountsim/exceptions.h"
 #include "tests/mountsim/faults.h"
 #include "tests/mountsim/link.h"
 #include "tests/mountsim/others.h"
@@ -26,8 +29,12 @@ struct shell {
     struct caller self, child;
     int64_t held_rev, left_rev;
     bool holds_claim;
-    struct open_file held; /* stays open across commands */
+    const struct writing *lock; /* the flock or fcntl lock that it holds, or NULL */
+    struct open_file held;      /* stays open across commands */
     enum path held_path;
+    int64_t held_ns;         /* of its open */
+    uint32_t used_paths;     /* by the shell's own process since then */
+    struct buf held_content; /* what that descriptor has shown */
 };
 
 static unsigned claim_users;
@@ -54,12 +61,22 @@ static const struct caller *spawn(struct shell *sh, uid_t uid)
 
 /* ---- reading ---- */
 
+static void close_unwritten(const struct caller *c, struct open_file *f, enum path p)
+{
+    struct moment begun = journal_now();
+    int error = sys_close(c, f);
+
+    if (error)
+        errors_judge("close", p, begun, error);
+}
+
 static int ask_stat(const struct caller *c, struct reading *r, struct facts *ret_answer)
 {
     enum path p = r->path;
     struct fuse_attr attr = {0};
     int error = sys_stat(c, path_rows[p].path, &attr);
 
+    r->mtime_ns = attr.mtime * NS_PER_S + attr.mtimensec;
     ret_answer->mode = attr.mode & 0777;
     ret_answer->size = path_rows[p].is_dir ? 0 : (uint32_t)attr.size;
     return error;
@@ -70,8 +87,7 @@ static int read_through(const struct caller *c, const struct open_file *f, struc
     CLEANUP(buf_fini) struct buf content = {0};
     int error = sys_read_all(c, f, &content);
 
-    ret_answer->size = (uint32_t)buf_len(&content);
-    ret_answer->checksum = content_checksum(buf_slice(&content));
+    *ret_answer = facts_of_content(buf_slice(&content));
     return error;
 }
 
@@ -84,8 +100,9 @@ static int ask_content(const struct caller *c, struct reading *r, struct facts *
     if (error)
         return error;
     r->opened_rev = history_revision();
+    r->is_direct = f.open_flags & FOPEN_DIRECT_IO;
     error = read_through(c, &f, ret_answer);
-    sys_close(c, &f);
+    close_unwritten(c, &f, p);
     return error;
 }
 
@@ -107,21 +124,31 @@ static int ask_names(const struct caller *c, struct reading *r, struct facts *re
     return error;
 }
 
+static struct reading begin_reading(const struct shell *sh, enum question question, enum path p)
+{
+    struct reading r = {.question = question, .path = p, .holds_claim = sh->holds_claim, .held_rev = sh->held_rev};
+
+    r.left_rev = sh->left_rev;
+    rules_begin_reading(&r);
+    return r;
+}
+
 static void ask(struct shell *sh, enum question question, enum path p, bool is_stranger)
 {
     static int (*const ask_fns[])(const struct caller *, struct reading *, struct facts *) = {ask_stat, ask_content, ask_names};
     static const char *const names[] = {"stat", "cat", "ls"};
     const struct caller *c = spawn(sh, is_stranger ? STRANGER_UID : sh->self.uid);
-    struct reading r = {
-        .question = question, .path = p, .is_by_stranger = is_stranger, .holds_claim = sh->holds_claim, .held_rev = sh->held_rev};
+    struct reading r = begin_reading(sh, question, p);
     struct facts answer = {0};
     int error;
 
-    r.left_rev = sh->left_rev;
-    rules_begin_reading(&r);
+    r.is_by_stranger = is_stranger;
+    if (c == &sh->self)
+        sh->used_paths |= path_bit(p);
     error = ask_fns[question](c, &r, &answer);
-    TRACE("%d %s /%s%s: %s, mode %o, size %u, names %x", c->pid, names[question], path_rows[p].path, is_stranger ? " as a stranger" : "",
-          text_of(error), answer.mode, answer.size, answer.children);
+    TRACE("%d %s /%s%s: %s, mode %o, size %u, names %x, time %d", c->pid, names[question], path_rows[p].path,
+          is_stranger ? " as a stranger" : "", text_of(error), answer.mode, answer.size, answer.children,
+          (int)(r.mtime_ns / NS_PER_MICROSECOND % 100000000));
     rules_judge(&r, error, answer);
 }
 
@@ -132,8 +159,34 @@ static enum question content_question(enum path p)
     return path_rows[p].is_dir ? QUESTION_LIST : QUESTION_READ;
 }
 
+/* A daemon reads its descriptor again from the start, as nginx does, or from its last end, as tail -f does. */
+static void read_held_again(struct shell *sh)
+{
+    CLEANUP(buf_fini) struct buf content = {0};
+    struct reading r;
+    int error;
+
+    if (!sh->held.inode)
+        return;
+    r = begin_reading(sh, QUESTION_READ, sh->held_path);
+    r.is_direct = sh->held.open_flags & FOPEN_DIRECT_IO;
+    if (draw_chance(50))
+        buf_append_slice(&content, buf_slice(&sh->held_content));
+    else
+        r.has_restarted = sh->used_paths & journal_follow_renames(r.path, sh->held_ns);
+    TRACE("%d reads its open /%s from %zu", sh->self.pid, path_rows[r.path].path, buf_len(&content));
+    error = sys_read_all(&sh->self, &sh->held, &content);
+    TRACE("%d has read its open /%s: %s, size %zu", sh->self.pid, path_rows[r.path].path, text_of(error), buf_len(&content));
+    rules_judge_open_file(&r, error, buf_slice(&sh->held_content), buf_slice(&content));
+    if (error)
+        return;
+    buf_fini(&sh->held_content);
+    sh->held_content = TAKE(content);
+}
+
 static void read_some(struct shell *sh)
 {
+    read_held_again(sh);
     for (unsigned left = 1 + draw(READS_MAX); left; left--) {
         enum path p = (enum path)draw(PATH_COUNT);
 
@@ -157,55 +210,67 @@ static void close_held(struct shell *sh)
 {
     if (!sh->held.inode)
         return;
-    sys_close(&sh->self, &sh->held);
+    read_held_again(sh);
+    close_unwritten(&sh->self, &sh->held, sh->held_path);
     rules_note_kept_open(sh->held_path, false);
+    buf_fini(&sh->held_content);
 }
 
 /* A daemon keeps a file open while it changes. */
 static void hold_open(struct shell *sh)
 {
     enum path p = draw_chance(20) ? PATH_LOG : draw_file();
-    CLEANUP(buf_fini) struct buf content = {0};
+    struct reading r;
+    int error;
 
     close_held(sh);
     TRACE("%d keeps /%s open", sh->self.pid, path_rows[p].path);
-    if (sys_open(&sh->self, path_rows[p].path, O_RDONLY, 0, &sh->held))
-        return;
-    sh->held_path = p;
-    rules_note_kept_open(p, true);
-    sys_read_all(&sh->self, &sh->held, &content);
+    r = begin_reading(sh, QUESTION_READ, p);
+    error = sys_open(&sh->self, path_rows[p].path, O_RDONLY, 0, &sh->held);
+    if (!error) {
+        sh->held_path = p;
+        sh->held_ns = r.begun.ns;
+        sh->used_paths = 0;
+        rules_note_kept_open(p, true);
+        error = sys_read_all(&sh->self, &sh->held, &sh->held_content);
+    }
+    TRACE("%d has opened /%s: %s, size %zu", sh->self.pid, path_rows[p].path, text_of(error), buf_len(&sh->held_content));
+    rules_judge(&r, error, facts_of_content(buf_slice(&sh->held_content)));
 }
 
 /* ---- writing ---- */
 
-static uint32_t bit_of(enum path p)
+static struct writing *begin(const struct caller *c, const char *command, struct writing w)
 {
-    return 1u << p;
+    TRACE("%d begins %s /%s", c->pid, command, path_rows[w.path].path);
+    others_aim(w.path);
+    w.pid = c->pid;
+    return journal_begin(w);
 }
 
-static void begin(const struct caller *c, struct writing *w, const char *command, enum path p)
+static int end(struct shell *sh, struct writing *w, int error)
 {
-    TRACE("%d begins %s /%s", c->pid, command, path_rows[p].path);
-    rules_begin_writing(w);
-}
-
-static int end(const struct caller *c, const struct writing *w, int error)
-{
-    TRACE("%d ends: %s", c->pid, text_of(error));
+    TRACE("%d ends: %s", w->pid, text_of(error));
+    if (w->pid == sh->self.pid)
+        sh->used_paths |= w->paths;
+    journal_end(w, error);
+    errors_judge_writing(w, sh->lock, error);
     rules_end_writing(w, error);
     faults_aim();
     return error;
 }
 
-static int write_file(const struct caller *c, struct writing *w, enum path p, uint32_t flags, struct slice content)
+static int write_file(const struct caller *c, struct writing *w, uint32_t flags, struct slice content)
 {
     struct open_file f;
-    int error = sys_open(c, path_rows[p].path, O_WRONLY | flags, draw_mode(), &f), closing_error;
+    int error = sys_open(c, path_rows[w->path].path, O_WRONLY | flags, w->mode, &f), closing_error;
 
     if (error)
         return error;
+    w->is_open = true;
     w->has_created = f.is_created;
-    error = sys_write(c, &f, content);
+    if (content.len)
+        error = sys_write(c, &f, content);
     closing_error = sys_close(c, &f);
     return error ? error : closing_error;
 }
@@ -213,13 +278,12 @@ static int write_file(const struct caller *c, struct writing *w, enum path p, ui
 static int overwrite_path(struct shell *sh, enum path p)
 {
     const struct caller *c = spawn(sh, sh->self.uid);
-    struct writing w = {.paths = bit_of(p), .is_opening = true};
     CLEANUP(buf_fini) struct buf content = {0};
+    struct writing *w = begin(c, "echo >", (struct writing){.kind = WRITING_OVERWRITE, .path = p, .mode = draw_mode()});
 
-    content_append_new(&content, true);
-    w.size = (uint32_t)buf_len(&content);
-    begin(c, &w, "echo >", p);
-    return end(c, &w, write_file(c, &w, p, O_CREAT | O_TRUNC, buf_slice(&content)));
+    content_append_for(&content, p);
+    w->size = (uint32_t)buf_len(&content);
+    return end(sh, w, write_file(c, w, O_CREAT | O_TRUNC, buf_slice(&content)));
 }
 
 static void overwrite(struct shell *sh)
@@ -230,27 +294,24 @@ static void overwrite(struct shell *sh)
 static void append(struct shell *sh)
 {
     const struct caller *c = spawn(sh, sh->self.uid);
-    struct writing w = {.paths = bit_of(PATH_LOG), .is_opening = true};
     CLEANUP(buf_fini) struct buf record = {0};
-    unsigned number = content_append_new(&record, false);
+    unsigned number = content_append_record(&record);
+    struct writing *w = begin(c, "echo >>", (struct writing){.kind = WRITING_APPEND, .path = PATH_LOG, .size = (uint32_t)buf_len(&record)});
+    int error = end(sh, w, write_file(c, w, O_APPEND, buf_slice(&record)));
 
-    begin(c, &w, "echo >>", PATH_LOG);
-    rules_note_append(&w, number, !end(c, &w, write_file(c, &w, PATH_LOG, O_APPEND, buf_slice(&record))));
+    appends_note(number, w->begun.rev, !error);
 }
 
 static void rename_path(struct shell *sh, enum path from, enum path to, unsigned flags)
 {
     const struct caller *c = spawn(sh, sh->self.uid);
-    struct writing w = {.from = from, .to = to, .paths = bit_of(from) | bit_of(to), .is_rename = true};
+    struct writing rename = {.kind = WRITING_RENAME, .path = to, .source = from, .exchanges = flags & RENAME_EXCHANGE}, *w;
 
     if (from == to)
         return;
-    for (enum path p = 0; p < PATH_COUNT; p++)
-        if (path_rows[p].parent == from || path_rows[p].parent == to)
-            w.paths |= bit_of(p);
     TRACE("%d takes /%s", c->pid, path_rows[from].path);
-    begin(c, &w, flags ? "exchange with" : "mv to", to);
-    end(c, &w, sys_rename(c, path_rows[from].path, path_rows[to].path, flags));
+    w = begin(c, flags ? "exchange with" : "mv to", rename);
+    end(sh, w, sys_rename(c, path_rows[from].path, path_rows[to].path, flags));
 }
 
 static void save(struct shell *sh)
@@ -273,23 +334,34 @@ static void move_directory(struct shell *sh)
     rename_path(sh, from, from == PATH_D ? PATH_E : PATH_D, draw_chance(30) ? RENAME_EXCHANGE : 0);
 }
 
-static void change_mode(struct shell *sh)
+static void set_mode(struct shell *sh, enum path p, mode_t mode)
 {
     const struct caller *c = spawn(sh, sh->self.uid);
-    enum path p = draw_file();
-    struct writing w = {.paths = bit_of(p), .is_chmod = true};
+    struct writing *w = begin(c, "chmod", (struct writing){.kind = WRITING_CHMOD, .path = p, .mode = mode});
 
-    begin(c, &w, "chmod", p);
-    end(c, &w, sys_chmod(c, path_rows[p].path, draw_mode()));
+    end(sh, w, sys_chmod(c, path_rows[p].path, mode));
+}
+
+static void change_mode(struct shell *sh)
+{
+    enum path p = draw_file();
+
+    set_mode(sh, p, draw_mode());
+}
+
+static void change_directory_mode(struct shell *sh)
+{
+    enum path p = draw_chance(50) ? PATH_D : PATH_E;
+
+    set_mode(sh, p, draw_chance(50) ? 0755 : 0700);
 }
 
 static int remove_path(struct shell *sh, enum path p)
 {
     const struct caller *c = spawn(sh, sh->self.uid);
-    struct writing w = {.paths = bit_of(p)};
+    struct writing *w = begin(c, "rm", (struct writing){.kind = WRITING_REMOVE, .path = p});
 
-    begin(c, &w, "rm", p);
-    return end(c, &w, sys_remove(c, path_rows[p].path));
+    return end(sh, w, sys_remove(c, path_rows[p].path));
 }
 
 static void remove_file(struct shell *sh)
@@ -300,10 +372,9 @@ static void remove_file(struct shell *sh)
 static int make_path(struct shell *sh, enum path p)
 {
     const struct caller *c = spawn(sh, sh->self.uid);
-    struct writing w = {.paths = bit_of(p)};
+    struct writing *w = begin(c, "mkdir", (struct writing){.kind = WRITING_MAKE, .path = p});
 
-    begin(c, &w, "mkdir", p);
-    return end(c, &w, sys_mkdir(c, path_rows[p].path));
+    return end(sh, w, sys_mkdir(c, path_rows[p].path));
 }
 
 static void make_or_remove_directory(struct shell *sh)
@@ -351,32 +422,39 @@ static void work_under_file_lock(struct shell *sh, enum lock_kind kind)
 {
     struct caller waiter = sh->self;
     unsigned noticed_restores = world.noticed_restores;
+    struct moment begun = journal_now();
+    struct writing *lock;
     int64_t held_rev;
     struct open_file f;
     int error = sys_open(&sh->self, path_rows[PATH_LOCK].path, O_RDWR, 0, &f);
 
     if (error) {
-        rules_judge_error("the open of the lock", error);
+        errors_judge("open", PATH_LOCK, begun, error);
         return;
     }
     if (draw_chance(20))
         task_sleep(draw_time_ns(NS_PER_MS, LOCK_WAIT_NS));
     waiter.signal_ns = world.now_ns + LOCK_WAIT_NS;
     held_rev = others_release_rev(kind);
+    lock = begin(&sh->self, "the lock of", (struct writing){.kind = WRITING_LOCK, .path = PATH_LOCK});
     error = sys_lock(&waiter, &f, kind == LOCK_FLOCK, true);
+    errors_judge_writing(lock, lock, error);
     if (!error) {
+        sh->lock = lock;
         if (!link_predates_restore()) /* otherwise the grant came before the restore */
             held_rev = others_release_rev(kind);
-        if (noticed_restores == world.noticed_restores) /* otherwise the file counts as replaced (posix-differences.md) */
+        if (noticed_restores == world.noticed_restores)
             read_locked_file(sh, &f, held_rev);
+        else /* the file counts as replaced (posix-differences.md) */
+            exception_accept(EXCEPTION_STALE_STORE, PATH_LOCK, "the mount has noticed a restore since the open");
         work_as_holder(sh, held_rev);
-    } else if (error != EINTR) {
-        rules_judge_error("the lock", error);
+        sh->lock = NULL;
     }
     TRACE("%d leaves the lock", sh->self.pid);
     if (!error && draw_chance(50))
-        sys_lock(&sh->self, &f, kind == LOCK_FLOCK, false);
-    sys_close(&sh->self, &f);
+        errors_judge_writing(lock, lock, sys_lock(&sh->self, &f, kind == LOCK_FLOCK, false));
+    errors_judge_writing(lock, lock, sys_close(&sh->self, &f));
+    journal_end(lock, 0);
 }
 
 static void work_under_flock(struct shell *sh)
@@ -389,25 +467,18 @@ static void work_under_fcntl(struct shell *sh)
     work_under_file_lock(sh, LOCK_FCNTL);
 }
 
-static int create_exclusively(const struct caller *c, const char *path)
-{
-    struct open_file f;
-    int error = sys_open(c, path, O_WRONLY | O_CREAT | O_EXCL, 0644, &f);
-
-    return error ? error : sys_close(c, &f);
-}
-
 static int win_claim(struct shell *sh)
 {
     const struct caller *c = spawn(sh, sh->self.uid);
-    struct writing w = {.paths = bit_of(PATH_TOKEN), .is_opening = world.plan.claim_kind == CLAIM_EXCL};
+    bool is_file = world.plan.claim_kind == CLAIM_EXCL;
+    struct writing *w;
 
     if (world.plan.claim_kind == CLAIM_MKDIR)
         return make_path(sh, PATH_CLAIM);
-    begin(c, &w, "claim", PATH_TOKEN);
-    if (world.plan.claim_kind == CLAIM_EXCL)
-        return end(c, &w, create_exclusively(c, path_rows[PATH_TOKEN].path));
-    return end(c, &w, sys_symlink(c, path_rows[PATH_TOKEN].path));
+    w = begin(c, "claim", (struct writing){.kind = is_file ? WRITING_CREATE : WRITING_MAKE, .path = PATH_TOKEN, .mode = 0644});
+    if (is_file)
+        return end(sh, w, write_file(c, w, O_CREAT | O_EXCL, slice_of(NULL, 0)));
+    return end(sh, w, sys_symlink(c, path_rows[PATH_TOKEN].path));
 }
 
 /* What the last holder wrote during the winner's call may be outdated for a moment (posix-differences.md), so it does not count. */
@@ -441,6 +512,7 @@ static void (*const commands[])(struct shell *sh) = {read_some,
                                                      move,
                                                      move_directory,
                                                      change_mode,
+                                                     change_directory_mode,
                                                      remove_file,
                                                      make_or_remove_directory,
                                                      work_under_flock,

@@ -2,58 +2,32 @@
 #include "tests/mountsim/rules.h"
 
 #include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "common/cleanup.h"
-#include "common/mem.h"
 #include "fsd/fs.h"
 #include "fsd/offline/offline_cache.h"
 #include "fsd/offline/offline_tree.h"
 #include "tests/mountsim/device.h"
+#include "tests/mountsim/errors.h"
+#include "tests/mountsim/exceptions.h"
 #include "tests/mountsim/link.h"
 #include "tests/mountsim/store.h"
-#include "tests/mountsim/world.h"
+#include "tests/mountsim/times.h"
 
 #define SHOWN_VERSIONS 8u
-#define WRITTEN_SIZES 8u
-#define RECONNECT_NS (2 * NS_PER_S)
-#define FAILED_CLOSING_NS (10 * NS_PER_S) /* other calls on the file can wait for the store too */
-#define CLOSING_NS (NS_PER_S / 2)         /* close(2) does not wait for the commit of an empty file */
-
-struct append {
-    unsigned number;
-    int64_t ended_rev;
-    bool is_acknowledged;
-};
-
-/* The last local rename to a path. */
-struct move {
-    enum path source, earlier_source; /* the second is that of the last rename to the first */
-    int64_t ended_rev;
-};
 
 static struct {
     int64_t shown_revs[PATH_COUNT][QUESTION_COUNT], written_revs[PATH_COUNT];
-    struct move moves[PATH_COUNT];
-    unsigned openings[PATH_COUNT];
-    int64_t late_revs[PATH_COUNT];    /* the last local write went on to another client's file of this revision or later */
-    int64_t changed_revs[PATH_COUNT]; /* when the last local change ended, even one that left the facts as they were */
-    int kept_open[PATH_COUNT];
-    bool has_failed_write[PATH_COUNT]; /* the mount learns of it as of another client's */
-    uint64_t listings_begun[PATH_COUNT], listings_ended[PATH_COUNT];
     int64_t settled_revs[PATH_COUNT][QUESTION_COUNT]; /* like shown_revs, of the answers that is_settled() accepts */
-    int64_t opened_ns[PATH_COUNT];                    /* when the last one ended */
-    uint64_t renames_begun, renames_ended;
-    uint64_t failed_rename_notice;                    /* the last invalidation after a rename whose outcome is unknown */
+    int64_t chmod_revs[PATH_COUNT];                   /* like written_revs, of chmod alone */
+    int64_t late_revs[PATH_COUNT];                    /* the last local write went on to another client's file of this revision or later */
+    int64_t changed_revs[PATH_COUNT];                 /* when the last local change ended, even one that left the facts as they were */
     int64_t renamed_revs[PATH_COUNT];                 /* when the last rename ended, with any result */
-    uint32_t written_sizes[WRITTEN_SIZES], next_size; /* of the last local writes */
-    uint32_t log_size;                                /* the largest that a read has returned */
+    int kept_open[PATH_COUNT];
+    uint64_t listings_begun[PATH_COUNT], listings_ended[PATH_COUNT];
     bool expects_convergence;
-    struct append *appends;
-    size_t append_count, append_cap;
 } all;
 
 static const char *const question_names[] = {"stat", "read", "listing"};
@@ -63,31 +37,30 @@ void rules_on_mount(void)
     memset(all.shown_revs, 0, sizeof all.shown_revs);
     memset(all.written_revs, 0, sizeof all.written_revs);
     memset(all.settled_revs, 0, sizeof all.settled_revs);
-    memset(all.moves, 0, sizeof all.moves);
-    all.failed_rename_notice = 0;
-}
-
-void rules_on_restore(int64_t backup_rev)
-{
-    all.log_size = 0;
-    for (struct append *a = all.appends; a < all.appends + all.append_count; a++)
-        if (a->ended_rev > backup_rev)
-            a->is_acknowledged = false;
+    memset(all.chmod_revs, 0, sizeof all.chmod_revs);
+    journal_on_mount();
+    times_on_mount();
 }
 
 void rules_expect_convergence(bool expects)
 {
     all.expects_convergence = expects;
+    errors_forbid(expects);
 }
 
 /* ---- versions ---- */
+
+static int64_t later_of(int64_t a, int64_t b)
+{
+    return a > b ? a : b;
+}
 
 static bool fits(const struct reading *r, int error, struct facts answer, struct facts f)
 {
     if (error == ENOENT || !f.exists)
         return error == ENOENT && !f.exists;
     if (error == EACCES)
-        return !(f.mode & S_IROTH);
+        return r->question != QUESTION_STAT && !(f.mode & S_IROTH);
     if (r->question == QUESTION_LIST)
         return f.children == answer.children;
     if (r->question == QUESTION_STAT)
@@ -98,14 +71,31 @@ static bool fits(const struct reading *r, int error, struct facts answer, struct
 /* Returns the oldest version that fits the answer and was current at the floor or later, or NULL. */
 static const struct version *find_version(const struct reading *r, enum path p, int64_t floor_rev, int error, struct facts answer)
 {
-    size_t count, at;
-    const struct version *versions = history_versions(p, &count);
+    const struct version *end;
 
-    for (at = count - 1; at && versions[at].rev > floor_rev;)
-        at--;
-    for (; at < count; at++)
-        if (fits(r, error, answer, versions[at].facts))
-            return &versions[at];
+    for (const struct version *v = history_since(p, floor_rev, &end); v < end; v++)
+        if (fits(r, error, answer, v->facts))
+            return v;
+    return NULL;
+}
+
+/* The mount learns of a write without a response as of another client's. */
+static bool may_be_of_failed_call(enum path p, const struct version *v)
+{
+    for (const struct writing *w = NULL; (w = journal_next(w, 0));)
+        if (w->paths & path_bit(p) && w->begun.rev < v->rev && (w->error == ETIMEDOUT || w->ended_rev >= v->rev))
+            return w->error == ETIMEDOUT;
+    return false;
+}
+
+/* Returns the first change of the path after `from_rev` and up to `to_rev` that the mount learns of by its event, or NULL. */
+static const struct version *find_foreign_change(enum path p, int64_t from_rev, int64_t to_rev)
+{
+    const struct version *end;
+
+    for (const struct version *v = history_since(p, from_rev, &end) + 1; v < end && v->rev <= to_rev; v++)
+        if (!v->is_by_mount || may_be_of_failed_call(p, v))
+            return v;
     return NULL;
 }
 
@@ -138,86 +128,179 @@ _Noreturn static void object(const char *rule, const struct reading *r, int erro
 
 /* ---- exceptions ---- */
 
-static bool accept_as(enum exception e)
+/* Returns whether a call on the path can meet the file of `w`. A local rename takes an open file along. */
+static bool meets(const struct reading *r, enum path p, const struct writing *w)
 {
-    world.totals.exceptions[e]++;
-    return true;
+    return journal_follow_renames(w->path, w->begun.ns < r->begun.ns ? w->begun.ns : r->begun.ns) & path_bit(p);
 }
 
-static bool was_being_opened_at(const struct reading *r, enum path p)
+static bool meets_open_file(const struct reading *r, enum path p, const struct writing *w)
 {
-    return all.openings[p] || (all.opened_ns[p] && all.opened_ns[p] + CLOSING_NS > r->begun_ns);
+    return writing_opens(w) && meets(r, p, w);
 }
 
-/* A local rename of its directory takes an open file along. */
-static bool was_being_opened(const struct reading *r, enum path p)
+static const struct writing *find_creator(const struct reading *r, enum path p)
 {
-    return was_being_opened_at(r, p) || (all.moves[p].ended_rev && was_being_opened_at(r, all.moves[p].source));
+    for (const struct writing *w = NULL; (w = journal_next(w, r->begun.ns));)
+        if (meets_open_file(r, p, w) && writing_may_create(w))
+            return w;
+    return NULL;
 }
 
-static bool is_being_written(uint32_t size)
+/* Returns whether the file of `w` has had that size during the call. */
+static bool had_size(const struct writing *w, uint32_t size)
 {
-    for (unsigned i = 0; i < WRITTEN_SIZES; i++)
-        if (all.written_sizes[i] == size)
+    const struct version *end;
+
+    for (const struct version *v = history_since(w->path, w->begun.arrived_rev, &end); v < end; v++)
+        if (v->facts.exists && v->facts.size == size)
             return true;
     return false;
 }
 
-static bool may_be_uncommitted(const struct reading *r, struct facts answer)
+/* An uncommitted file has the mode that a local program has chosen, or that of the file which its open has found. */
+static bool has_writer_mode(const struct reading *r, const struct writing *writer, mode_t mode)
 {
-    if (r->path != PATH_LOG)
-        return !answer.size || (r->question == QUESTION_STAT && is_being_written(answer.size));
-    return r->question == QUESTION_STAT && answer.size > all.log_size;
+    const struct version *end;
+
+    for (const struct writing *w = NULL; (w = journal_next(w, writer->begun.ns));) {
+        bool chooses_mode = w->kind == WRITING_CHMOD || writing_may_create(w);
+
+        if (chooses_mode && w->mode == mode && meets(r, r->path, w))
+            return true;
+    }
+    for (const struct version *v = history_since(writer->path, writer->begun.arrived_rev, &end); v < end; v++)
+        if (v->facts.mode == mode && (!writer->has_created || !v->is_by_mount))
+            return true;
+    return false;
 }
 
-/* The mount shows a file that one of its programs has created, truncated or extended before that is committed. */
+/* A new file is empty until its commit. An existing one keeps its content, but stat(2) can have the size of a write in progress. */
+static bool shows_write(const struct reading *r, const struct writing *w, int error, struct facts answer)
+{
+    if (error)
+        return error == EACCES && r->question == QUESTION_READ && writing_may_create(w) && !(w->mode & S_IROTH);
+    if (r->question == QUESTION_STAT && !has_writer_mode(r, w, answer.mode))
+        return false;
+    if (!answer.size)
+        return writing_may_create(w);
+    if (r->question != QUESTION_STAT)
+        return false;
+    if (w->kind == WRITING_APPEND)
+        return had_size(w, answer.size - w->size);
+    return answer.size == w->size || (w->has_created && answer.mode == w->mode && had_size(w, answer.size)); /* another client came first */
+}
+
+/* Returns the local writer whose uncommitted file has that answer, or NULL. */
+static const struct writing *find_uncommitted(const struct reading *r, int error, struct facts answer, int64_t floor_rev)
+{
+    uint32_t created = 0;
+
+    if (!path_rows[r->path].is_dir) {
+        for (const struct writing *w = NULL; (w = journal_next(w, r->begun.ns));)
+            if (meets_open_file(r, r->path, w) && shows_write(r, w, error, answer))
+                return w;
+        return NULL;
+    }
+    for (enum path p = 0; p < PATH_COUNT; p++)
+        if (answer.children & path_bit(p) && find_creator(r, p))
+            created |= path_bit(p);
+    for (uint32_t lacking = created; lacking; lacking = (lacking - 1) & created)
+        if (find_version(r, r->path, floor_rev, error, (struct facts){.children = answer.children & ~lacking}))
+            return find_creator(r, (enum path)__builtin_ctz(lacking));
+    return NULL;
+}
+
 static bool is_uncommitted(const struct reading *r, int error, struct facts answer, int64_t floor_rev)
 {
-    uint32_t opened = 0;
+    const struct writing *w = find_uncommitted(r, error, answer, floor_rev);
 
-    if (r->question != QUESTION_LIST)
-        return was_being_opened(r, r->path) && (error == EACCES || (!error && may_be_uncommitted(r, answer)));
-    for (enum path p = 0; p < PATH_COUNT; p++)
-        opened |= (uint32_t)was_being_opened(r, p) << p;
-    opened &= answer.children;
-    for (uint32_t lacking = opened; lacking; lacking = (lacking - 1) & opened)
-        if (find_version(r, r->path, floor_rev, error, (struct facts){.children = answer.children & ~lacking}))
-            return true;
-    return false;
+    return w &&
+           exception_accept(EXCEPTION_UNCOMMITTED, r->path, "%d has /%s open, to write %u bytes", w->pid, path_rows[w->path].path, w->size);
 }
 
-/* As on a disk, a call goes on with the inode that it has found, wherever a rename takes it. A failed one ends with its invalidations. */
-static bool follows_local_rename(const struct reading *r)
+/* As on a disk, a directory that is removed after its open lists nothing. */
+static bool is_of_removed_directory(const struct reading *r, int error, struct facts answer, int64_t floor_rev)
 {
-    return all.renames_begun != r->renames_ended;
+    int64_t rev;
+
+    if (r->question != QUESTION_LIST || error || answer.children || !history_count_replacements(r->path, floor_rev, &rev))
+        return false;
+    return exception_accept(EXCEPTION_REMOVED_DIRECTORY, r->path, "revision %d has removed it", (int)rev);
 }
 
-/* Returns whether the path has existed, or has been absent, at the floor or later. */
-static bool had_existence(enum path p, bool exists, int64_t floor_rev)
+/* Returns the local creation of the name that is ahead of the watch, or NULL. */
+static const struct writing *find_early_creation(const struct reading *r, enum path p)
 {
-    size_t count;
-    const struct version *versions = history_versions(p, &count);
+    for (const struct writing *w = NULL; (w = journal_next(w, 0));)
+        if (w->path == p && w->has_created && w->ended_rev > r->begun.arrived_rev)
+            return w;
+    return NULL;
+}
 
-    for (size_t at = count; at-- > 0;) {
-        if (versions[at].facts.exists == exists)
-            return true;
-        if (versions[at].rev <= floor_rev)
-            break;
+/* A listing that was on its way during a local creation gets that name, and lacks the changes of other clients in between. */
+static bool has_own_name(const struct reading *r, int error, struct facts answer, int64_t floor_rev)
+{
+    for (enum path p = 0; p < PATH_COUNT; p++) {
+        const struct writing *w = answer.children & path_bit(p) ? find_early_creation(r, p) : NULL;
+
+        if (w && find_version(r, r->path, floor_rev, error, (struct facts){.children = answer.children & ~path_bit(p)}))
+            return exception_accept(EXCEPTION_OWN_NAME, r->path, "%d has created /%s, whose event has not arrived", w->pid,
+                                    path_rows[p].path);
     }
     return false;
 }
 
-/* The offline cache's listing also has the names that the mount has shown or written since. Each name must be true by itself. */
-static bool is_offline_listing(const struct reading *r, struct facts answer, int64_t floor_rev)
+/* The deletion of a directory's attributes may be half of its removal, so the mount waits for the store before it widens the mode. */
+static bool keeps_private_mode(const struct reading *r, enum path dir)
 {
-    if (r->question != QUESTION_LIST || !world.plan.has_keep)
+    int64_t rev;
+
+    if (!history_had_access(dir, S_IXOTH, false, 0) || !history_count_replacements(dir, r->begun.arrived_rev, &rev))
         return false;
-    if (!link_has_failed_since(r->begun_ns - RECONNECT_NS) && !store_is_lagging())
+    return exception_accept(EXCEPTION_REMOVED_DIRECTORY, dir, "it was private once, and revision %d has removed it", (int)rev);
+}
+
+static bool has_mode_of_removed_directory(const struct reading *r, int error, struct facts answer)
+{
+    enum path dir = path_rows[r->path].is_dir ? r->path : path_rows[r->path].parent;
+
+    if (dir == r->path && r->question == QUESTION_STAT)
+        return !error && !(answer.mode & S_IXOTH) && keeps_private_mode(r, dir);
+    return error == EACCES && keeps_private_mode(r, dir);
+}
+
+static bool may_be_offline(const struct reading *r)
+{
+    return world.plan.has_keep && link_has_failed_since(r->begun.ns - RECONNECT_NS);
+}
+
+/* The offline cache's listing also has the names that the mount has shown or written since. Each name must be true by itself. */
+static bool is_offline_listing(const struct reading *r, int error, struct facts answer, int64_t floor_rev)
+{
+    if (error || r->question != QUESTION_LIST || !may_be_offline(r))
         return false;
-    for (enum path p = 0; p < PATH_COUNT; p++)
-        if (path_rows[p].parent == r->path && !was_being_opened(r, p) && !had_existence(p, answer.children >> p & 1, floor_rev))
+    for (enum path p = 0; p < PATH_COUNT; p++) {
+        bool is_listed = answer.children & path_bit(p);
+
+        if (path_rows[p].parent == r->path && !history_had_existence(p, is_listed, floor_rev) && !(is_listed && find_creator(r, p)))
             return false;
-    return !all.expects_convergence;
+    }
+    return exception_accept(EXCEPTION_OFFLINE_LISTING, r->path, "the link has failed, and each name was true at revision %d or later",
+                            (int)floor_rev);
+}
+
+/* In an outage, a directory has the mode of the offline cache, even if the mount has shown a newer one (known-faults.md). */
+static bool has_offline_mode(const struct reading *r, int error, struct facts answer)
+{
+    const struct version *v;
+
+    if (error || r->question != QUESTION_STAT || !path_rows[r->path].is_dir || !may_be_offline(r))
+        return false;
+    v = find_version(r, r->path, later_of(later_of(r->held_rev, r->written_rev), r->begun.arrived_rev), error, answer);
+    v = v ? find_foreign_change(r->path, v->rev, r->shown_rev) : NULL;
+    return v && exception_accept(EXCEPTION_OFFLINE_MODE, r->path, "the link has failed before revision %d reached the offline cache",
+                                 (int)v->rev);
 }
 
 static bool had_mode_since(enum path p, int64_t rev, mode_t mode)
@@ -256,75 +339,114 @@ static uint32_t move_children(uint32_t children, enum path from, enum path to)
     return moved;
 }
 
+static struct facts move_answer(struct facts answer, enum path from, enum path to)
+{
+    if (answer.children && from != to)
+        answer.children = move_children(answer.children, from, to);
+    return answer;
+}
+
+/* As on a disk, a call goes on with the inode that it has found, wherever a rename takes it. */
+static bool follows_local_rename(const struct reading *r, int error, struct facts answer)
+{
+    const struct writing *w = journal_find_rename(r->path, r->begun.ns);
+    uint32_t paths = journal_follow_renames(r->path, r->begun.ns);
+
+    for (enum path p = 0; w && p < PATH_COUNT; p++)
+        if (paths & path_bit(p) && find_version(r, p, r->begun.arrived_rev, error, move_answer(answer, r->path, p)))
+            return exception_accept(EXCEPTION_LOCAL_RENAME, r->path, "%d renames it, and /%s had that answer", w->pid, path_rows[p].path);
+    return false;
+}
+
 /* A rename takes the kernel's cache along, which may lack changes that another client had made at the source. */
 static bool is_from_source(const struct reading *r, int error, struct facts answer)
 {
-    const struct move *m = &all.moves[r->path];
-    const struct version *v;
+    const struct writing *last = journal_find_rename(r->path, 0);
+    enum path p = r->path;
 
-    if (!m->ended_rev || r->held_rev > m->ended_rev || all.expects_convergence)
+    if (!last || later_of(r->held_rev, r->written_rev) > last->ended_rev)
         return false;
-    answer.children = move_children(answer.children, r->path, m->source);
-    v = find_outdated_version(r, m->source, 0, error, answer);
-    if (!v)
-        v = find_outdated_version(r, m->earlier_source, 0, error, answer);
-    return v && v->rev <= m->ended_rev && r->written_rev <= m->ended_rev;
+    for (const struct writing *w = NULL; (w = journal_next(w, 0));) {
+        const struct version *v, *change;
+
+        if (w->kind != WRITING_RENAME || w->error || !(w->paths & path_bit(p)) || w->ended_rev <= r->begun.arrived_rev)
+            continue;
+        p = path_counterpart(p, w->source, w->path);
+        v = find_outdated_version(r, p, r->begun.arrived_rev, error, move_answer(answer, r->path, p));
+        change = v ? find_foreign_change(p, v->rev, w->ended_rev) : NULL;
+        if (change)
+            return exception_accept(EXCEPTION_MOVED_CACHE, r->path, "%d renamed /%s before revision %d had arrived", w->pid,
+                                    path_rows[p].path, (int)change->rev);
+    }
+    return false;
 }
 
 /*
- * The mount has changed a file that another client had created, replaced or removed. The kernel has the old one until its name is invalidated, and a
- * chmod applies to both.
+ * The mount has changed a file that another client had created, replaced or removed. The kernel has the old one until its name is
+ * invalidated, and a chmod applies to both.
  */
 static bool is_of_replaced_file(const struct reading *r, int error, struct facts answer)
 {
-    size_t count;
-    const struct version *versions = history_versions(r->path, &count);
-    const struct version *v = find_outdated_version(r, r->path, r->held_rev, error, answer);
+    const struct version *v = find_outdated_version(r, r->path, later_of(r->held_rev, r->begun.arrived_rev), error, answer), *change = v;
+    int64_t late_rev = all.late_revs[r->path];
 
     if (!v || !has_late_notice(r) || v->rev >= all.changed_revs[r->path])
         return false;
-    if (!v->is_by_mount && v->facts.exists && all.late_revs[r->path] && v->rev >= all.late_revs[r->path])
-        return true;
-    for (v++; v < versions + count && v->rev <= all.changed_revs[r->path]; v++)
-        if (!v->is_by_mount || all.has_failed_write[r->path])
-            return true;
-    return false;
+    if (v->is_by_mount || !late_rev || v->rev < late_rev)
+        change = find_foreign_change(r->path, v->rev, all.changed_revs[r->path]);
+    return change && exception_accept(EXCEPTION_REPLACED_FILE, r->path, "a local change followed revision %d, whose invalidation is late",
+                                      (int)change->rev);
 }
 
 /* The winner of a name holds its directory's lock, so the invalidation of names ends only after its call (posix-differences.md). */
-static bool is_in_gap_of_claim(const struct reading *r, int error)
+static bool is_in_gap_of_claim(const struct reading *r, int error, struct facts answer)
 {
-    if (!r->holds_claim || !has_late_notice(r))
+    const struct version *v;
+
+    if (!r->holds_claim || !has_late_notice(r) || (!error && r->question != QUESTION_STAT))
         return false;
-    return error || r->question == QUESTION_STAT;
+    v = find_version(r, r->path, later_of(r->shown_rev, r->begun.arrived_rev), error, answer);
+    return v && v->rev < r->held_rev &&
+           exception_accept(EXCEPTION_GAP_OF_CLAIM, r->path, "the invalidation of revision %d is late", (int)v[1].rev);
 }
 
-/* Returns whether the answer has the size from one side of another client's change, and the mode from the other side. */
-static bool is_half_revision(enum path p, struct facts answer)
+/* Returns whether the answer has the size of one revision and the mode of another, neither of which precedes the arrived one. */
+static bool mixes_revisions(const struct reading *r, struct facts answer)
 {
-    size_t count;
-    const struct version *versions = history_versions(p, &count);
+    const struct version *end;
+    bool has_size = false, has_mode = false;
 
-    for (const struct version *v = versions + 1; v < versions + count; v++) {
-        bool has_new_size = v->facts.size == answer.size && v[-1].facts.mode == answer.mode;
-        bool has_new_mode = v->facts.mode == answer.mode && v[-1].facts.size == answer.size;
-
-        if (!v->is_by_mount && (has_new_size || has_new_mode))
-            return true;
+    for (const struct version *v = history_since(r->path, r->begun.arrived_rev, &end); v < end; v++) {
+        has_size |= v->facts.exists && v->facts.size == answer.size;
+        has_mode |= v->facts.mode == answer.mode;
     }
-    return false;
+    return has_size && has_mode && !find_version(r, r->path, r->begun.arrived_rev, 0, answer);
+}
+
+static bool has_descriptor(const struct reading *r)
+{
+    for (const struct writing *w = NULL; (w = journal_next(w, r->begun.ns));)
+        if (meets_open_file(r, r->path, w))
+            return true;
+    return all.kept_open[r->path];
 }
 
 /* A file that loses its name between the two events of a revision is not read again while it is open, or after a restore. */
 static bool is_of_torn_file(const struct reading *r, int error, struct facts answer)
 {
+    int64_t floor_rev = later_of(r->held_rev, r->begun.arrived_rev), rev;
+    const struct version *v;
+
     if (error || r->question != QUESTION_STAT)
         return false;
-    if (world.noticed_restores && has_late_notice(r))
-        return !find_version(r, r->path, 0, 0, answer);
-    if (all.kept_open[r->path] && had_existence(r->path, false, r->shown_rev))
-        return find_version(r, r->path, r->held_rev, 0, answer); /* it gets the mode of its content's revision */
-    return was_being_opened(r, r->path) && is_half_revision(r->path, answer);
+    if (mixes_revisions(r, answer) && history_restore_rev() > r->begun.arrived_rev && has_late_notice(r))
+        return exception_accept(EXCEPTION_TORN_FILE, r->path, "revision %d is a restore", (int)history_restore_rev());
+    if (mixes_revisions(r, answer) && has_descriptor(r) && history_count_replacements(r->path, r->begun.arrived_rev, &rev))
+        return exception_accept(EXCEPTION_TORN_FILE, r->path, "it is open, and revision %d has removed it", (int)rev);
+    v = find_version(r, r->path, floor_rev, 0, answer); /* it gets the mode of its content's revision */
+    return v && all.kept_open[r->path] && history_count_replacements(r->path, v->rev, &rev) &&
+           exception_accept(EXCEPTION_TORN_FILE, r->path, "a program has revision %d open, which revision %d has removed", (int)v->rev,
+                            (int)rev);
 }
 
 /* An answer from a response can be ahead of the kernel's cache, or of a listing that is still on its way, until its event has arrived. */
@@ -341,80 +463,119 @@ static bool is_settled(const struct reading *r, const struct version *v)
 
 static bool is_overtaken(const struct reading *r, int error, struct facts answer)
 {
-    int64_t floor_rev = r->held_rev > r->written_rev ? r->held_rev : r->written_rev;
+    int64_t floor_rev = later_of(later_of(r->held_rev, r->written_rev), r->begun.arrived_rev);
 
-    if (all.expects_convergence)
-        return false;
     if (r->settled_rev > floor_rev && (link_get_state() != LINK_UP || !has_late_notice(r))) /* the kernel ignores overlapping replies */
         floor_rev = r->settled_rev;
-    return find_version(r, r->path, floor_rev, error, answer);
+    return find_version(r, r->path, floor_rev, error, answer) &&
+           exception_accept(EXCEPTION_OVERTAKEN, r->path, "revision %d was shown beside a listing or an invalidation, and has not arrived",
+                            (int)r->shown_rev);
 }
 
 static bool is_excepted(const struct reading *r, int error, struct facts answer, int64_t floor_rev)
 {
-    if (is_uncommitted(r, error, answer, floor_rev))
-        return accept_as(EXCEPTION_UNCOMMITTED);
-    if (r->question == QUESTION_LIST && !error && !answer.children && had_existence(r->path, false, floor_rev))
-        return accept_as(EXCEPTION_REMOVED_DIRECTORY);
-    if (!error && is_offline_listing(r, answer, floor_rev))
-        return accept_as(EXCEPTION_OFFLINE_LISTING);
-    if (is_in_gap_of_claim(r, error) && find_version(r, r->path, r->shown_rev, error, answer))
-        return accept_as(EXCEPTION_GAP_OF_CLAIM);
-    if (is_of_torn_file(r, error, answer))
-        return accept_as(EXCEPTION_TORN_FILE);
-    if (is_overtaken(r, error, answer))
-        return accept_as(EXCEPTION_OVERTAKEN);
-    if (is_from_source(r, error, answer))
-        return accept_as(EXCEPTION_MOVED_CACHE);
-    if (is_of_replaced_file(r, error, answer))
-        return accept_as(EXCEPTION_REPLACED_FILE);
-    return follows_local_rename(r) && accept_as(EXCEPTION_LOCAL_RENAME);
+    if (all.expects_convergence)
+        return false;
+    return is_uncommitted(r, error, answer, floor_rev) || is_of_removed_directory(r, error, answer, floor_rev) ||
+           follows_local_rename(r, error, answer) || is_offline_listing(r, error, answer, floor_rev) ||
+           is_in_gap_of_claim(r, error, answer) || is_of_torn_file(r, error, answer) || is_overtaken(r, error, answer) ||
+           is_from_source(r, error, answer) || is_of_replaced_file(r, error, answer) || has_offline_mode(r, error, answer) ||
+           has_own_name(r, error, answer, floor_rev) || has_mode_of_removed_directory(r, error, answer);
 }
+
+/* ---- access ---- */
 
 /* As on a disk, a descriptor stays readable after a chmod, and gets what is written later. The chmod may even overtake its open. */
 static bool is_newer_than_open(const struct reading *r, struct facts answer)
 {
     const struct version *v = find_version(r, r->path, 0, 0, answer);
 
-    if (!v || v->rev <= r->begun_rev)
+    if (!v || v->rev <= r->begun.rev)
         return false;
-    return (v->rev > r->opened_rev || !(v[-1].facts.mode & S_IROTH)) && accept_as(EXCEPTION_OPEN_BEFORE_CHMOD);
+    if (!(v[-1].facts.mode & S_IROTH))
+        return exception_accept(EXCEPTION_OPEN_BEFORE_CHMOD, r->path,
+                                "the file was private before revision %d, which followed the call's start", (int)v->rev);
+    return v->rev > r->opened_rev && r->is_direct &&
+           exception_accept(EXCEPTION_OPEN_BEFORE_CHMOD, r->path, "revision %d followed an open beside a writer", (int)v->rev);
+}
+
+/* Like history_had_access(), but also of the paths that a local rename has linked with it, before the changes of other clients there arrived. */
+static bool may_have_access(const struct reading *r, enum path p, mode_t access, bool is_given, int64_t floor_rev)
+{
+    if (history_had_access(p, access, is_given, floor_rev))
+        return true;
+    for (const struct writing *w = NULL; (w = journal_next(w, 0));) {
+        enum path other = path_counterpart(p, w->source, w->path);
+        bool overlaps = w->ended_ns >= r->begun.ns;
+
+        if (w->kind != WRITING_RENAME || !(w->paths & path_bit(p)))
+            continue;
+        if (!overlaps && !find_foreign_change(other, r->begun.arrived_rev, w->ended_rev))
+            continue;
+        if (history_had_access(other, access, is_given, r->begun.arrived_rev) ||
+            history_had_access(p, access, is_given, r->begun.arrived_rev))
+            return exception_accept(overlaps ? EXCEPTION_LOCAL_RENAME : EXCEPTION_MOVED_CACHE, p, "%d has renamed /%s, whose mode fits",
+                                    w->pid, path_rows[other].path);
+    }
+    return false;
+}
+
+static int64_t find_mode_floor_rev(const struct reading *r, int64_t chmod_rev)
+{
+    return all.expects_convergence ? r->begun.rev : later_of(later_of(r->begun.arrived_rev, r->held_rev), chmod_rev);
+}
+
+/* The mode of a directory is no part of its listing, so it has a floor of its own. */
+static bool is_refused_by_directory(const struct reading *r)
+{
+    enum path dir = path_rows[r->path].parent;
+
+    if (r->question == QUESTION_LIST)
+        return may_have_access(r, r->path, S_IROTH, false, find_mode_floor_rev(r, r->chmod_rev));
+    return dir < PATH_TOP && may_have_access(r, dir, S_IXOTH, false, find_mode_floor_rev(r, r->directory_chmod_rev));
+}
+
+/* A second user needs the search permission of the directory for any answer, and the read permission for content or names. */
+static void judge_access(const struct reading *r, int error, struct facts answer)
+{
+    enum path dir = path_rows[r->path].parent;
+    int64_t floor_rev = find_mode_floor_rev(r, r->directory_chmod_rev);
+
+    if (error == EACCES || (error == ENOENT && dir < PATH_TOP && history_had_existence(dir, false, r->begun.arrived_rev)))
+        return;
+    if (dir < PATH_TOP && !may_have_access(r, dir, S_IXOTH, true, floor_rev))
+        object("access", r, error, answer, floor_rev);
+    if (error || r->question == QUESTION_STAT)
+        return;
+    if (r->question == QUESTION_READ && answer.size && !was_public(r, answer) && !is_newer_than_open(r, answer))
+        object("secret", r, error, answer, 0);
+    floor_rev = find_mode_floor_rev(r, r->chmod_rev);
+    if (!may_have_access(r, r->path, S_IROTH, true, floor_rev) && !is_uncommitted(r, error, answer, floor_rev))
+        object("access", r, error, answer, floor_rev);
 }
 
 /* ---- reads ---- */
 
 void rules_begin_reading(struct reading *r)
 {
+    r->begun = journal_now();
     r->shown_rev = all.shown_revs[r->path][r->question];
     r->settled_rev = all.settled_revs[r->path][r->question];
     all.listings_begun[r->path] += r->question == QUESTION_LIST;
     r->listings_begun = all.listings_begun[r->path];
     r->written_rev = all.written_revs[r->path];
-    r->begun_rev = history_revision();
-    r->renames_ended = all.renames_ended - !notifier_is_done(device_mount()->teller.notifier, all.failed_rename_notice);
-    r->begun_ns = world.now_ns;
+    r->chmod_rev = all.chmod_revs[r->path];
+    if (r->question == QUESTION_STAT)
+        r->written_rev = later_of(r->written_rev, r->chmod_rev);
+    r->directory_chmod_rev = r->path == PATH_TOP ? 0 : all.chmod_revs[path_rows[r->path].parent];
     r->notices_done = notifier_is_done(device_mount()->teller.notifier, device_mount()->teller.last) ? device_mount()->teller.last : 0;
-}
-
-void rules_judge_error(const char *call, int error)
-{
-    bool is_of_outage = error == ETIMEDOUT || error == EHOSTUNREACH || error == ENOLCK;
-
-    world.totals.failed_calls++;
-    if (!all.expects_convergence && is_of_outage && world.plan.has_faults)
-        return;
-    if (!all.expects_convergence && error == ESTALE && accept_as(EXCEPTION_STALE_NAME))
-        return;
-    world_alarm("error: %s failed with %s", call, strerrorname_np(error));
 }
 
 static int64_t find_floor_rev(const struct reading *r)
 {
-    int64_t rev = r->shown_rev > r->written_rev ? r->shown_rev : r->written_rev;
-
     if (all.expects_convergence)
-        return r->begun_rev;
-    return r->held_rev > rev ? r->held_rev : rev;
+        return r->begun.rev;
+    return later_of(later_of(r->shown_rev, r->written_rev), later_of(r->held_rev, r->begun.arrived_rev));
 }
 
 static const char *name_broken_rule(const struct reading *r, int error, struct facts answer)
@@ -425,13 +586,15 @@ static const char *name_broken_rule(const struct reading *r, int error, struct f
         return "holder";
     if (!find_version(r, r->path, r->written_rev, error, answer))
         return "own write";
-    return find_version(r, r->path, r->shown_rev, error, answer) ? "convergence" : "going back";
+    if (!find_version(r, r->path, r->shown_rev, error, answer))
+        return "going back";
+    return all.expects_convergence ? "convergence" : "arrival";
 }
 
 static bool has_lasting_child(enum path dir, int64_t rev)
 {
     for (enum path p = 0; p < PATH_COUNT; p++)
-        if (path_rows[p].parent == dir && !had_existence(p, false, rev))
+        if (path_rows[p].parent == dir && !history_had_existence(p, false, rev))
             return true;
     return false;
 }
@@ -445,79 +608,104 @@ static bool has_changed_after(enum path p, int64_t rev)
 
     if (versions[count - 1].rev > rev && !has_lasting_child(p, rev))
         return true;
-    return p != PATH_TOP && had_existence(parent, true, rev) && had_existence(parent, false, rev);
-}
-
-static bool was_shown_after(enum path p, int64_t rev)
-{
-    for (enum question q = 0; q < QUESTION_COUNT; q++)
-        if (all.shown_revs[p][q] > rev)
-            return true;
-    return all.written_revs[p] > rev;
+    return p != PATH_TOP && history_had_existence(parent, true, rev) && history_had_existence(parent, false, rev);
 }
 
 /* The offline cache must serve each name that is as it was at the cache's revision, unless a lock promises the caller a later one. */
 static void judge_outage(const struct reading *r, int error)
 {
     const struct offline_tree *t = offline_cache_tree(device_mount());
-    int64_t rev = t ? t->whole_rev : 0;
+    int64_t rev = t ? history_rev_of(t->whole_rev) : 0;
 
-    if (!rev || history_restore_rev() || error == ESTALE || !link_is_down_since(r->begun_ns))
+    if (!t || !t->whole_rev || error == ESTALE || !link_is_down_since(r->begun.ns))
         return;
-    if (r->left_rev > rev || all.renamed_revs[r->path] > rev)
-        return;
-    if (!has_changed_after(r->path, rev))
+    if (history_restore_rev() > r->begun.arrived_rev)
+        exception_accept(EXCEPTION_UNREADABLE, r->path, "revision %d is a restore", (int)history_restore_rev());
+    else if (r->left_rev > rev)
+        exception_accept(EXCEPTION_UNREADABLE, r->path, "the caller has held a lock after the cache's revision %d", (int)rev);
+    else if (all.renamed_revs[r->path] > rev || has_changed_after(r->path, rev))
+        exception_accept(EXCEPTION_UNREADABLE, r->path, "it has changed after the cache's revision %d", (int)rev);
+    else
         object("outage", r, error, (struct facts){0}, rev);
-    if (!was_shown_after(r->path, rev))
-        accept_as(EXCEPTION_UNREADABLE);
+}
+
+static void note_shown(const struct reading *r, const struct version *v)
+{
+    int64_t *shown_rev = &all.shown_revs[r->path][r->question], *settled_rev = &all.settled_revs[r->path][r->question];
+
+    *shown_rev = later_of(*shown_rev, v->rev);
+    if (is_settled(r, v))
+        *settled_rev = later_of(*settled_rev, v->rev);
 }
 
 void rules_judge(const struct reading *r, int error, struct facts answer)
 {
-    int64_t floor_rev = find_floor_rev(r), *shown_rev = &all.shown_revs[r->path][r->question];
-    const struct version *v;
+    int64_t floor_rev = find_floor_rev(r);
+    const struct version *v, *end;
 
     all.listings_ended[r->path] += r->question == QUESTION_LIST;
     if (error && error != ENOENT && !(error == EACCES && r->is_by_stranger)) {
-        rules_judge_error(question_names[r->question], error);
+        errors_judge(question_names[r->question], r->path, r->begun, error);
         judge_outage(r, error);
         return;
     }
     world.totals.judged++;
     world.totals.held_reads += r->held_rev > 0;
     world.totals.offline_reads += link_get_state() != LINK_UP;
-    if (r->is_by_stranger && r->question == QUESTION_READ && !error && answer.size && !was_public(r, answer) &&
-        !is_newer_than_open(r, answer))
-        object("secret", r, error, answer, 0);
+    if (r->is_by_stranger)
+        judge_access(r, error, answer);
+    if (error == EACCES && is_refused_by_directory(r))
+        return;
     v = find_version(r, r->path, floor_rev, error, answer);
     if (!v && !is_excepted(r, error, answer, floor_rev))
         object(name_broken_rule(r, error, answer), r, error, answer, floor_rev);
-    if (v && r->path == PATH_LOG && r->question == QUESTION_READ && v->rev > *shown_rev && v->rev >= history_restore_rev())
-        all.log_size = answer.size;
     /* An answer that an exception would accept may fit a newer version by chance. */
-    if (!v || follows_local_rename(r) || is_uncommitted(r, error, answer, floor_rev))
+    if (!v || journal_find_rename(r->path, r->begun.ns) || find_uncommitted(r, error, answer, floor_rev))
         return;
-    if (v->rev > *shown_rev)
-        *shown_rev = v->rev;
-    if (is_settled(r, v) && v->rev > all.settled_revs[r->path][r->question])
-        all.settled_revs[r->path][r->question] = v->rev;
+    note_shown(r, v);
+    if (error || r->question != QUESTION_STAT)
+        return;
+    if (path_rows[r->path].is_dir) /* its mode can be ahead of its names */
+        v = history_since(r->path, find_mode_floor_rev(r, 0), &end);
+    times_judge(r->path, r->begun, v, r->mtime_ns);
+}
+
+/* A local rename can take the file to any other path. */
+static bool was_content(const struct reading *r, struct facts answer)
+{
+    for (enum path p = 0; p <= PATH_LOG; p++)
+        if (find_version(r, p, 0, 0, answer))
+            return true;
+    return false;
+}
+
+/* The process has got the size of a newer revision from the kernel, and gets the content that fits it (doc/design/mount.md). */
+static bool is_restarted_reader(const struct reading *r)
+{
+    return r->is_direct && r->has_restarted &&
+           exception_accept(EXCEPTION_RESTARTED_READER, r->path, "it has direct I/O, and its process has used the name");
+}
+
+void rules_judge_open_file(const struct reading *r, int error, struct slice before, struct slice content)
+{
+    struct facts answer = facts_of_content(content);
+
+    if (error) {
+        errors_judge("read of a descriptor", r->path, r->begun, error);
+        return;
+    }
+    world.totals.judged++;
+    if (slice_equal(content, before))
+        return;
+    if (!was_content(r, answer) || (!slice_has_prefix(content, before) && !is_restarted_reader(r)))
+        object("open file", r, error, answer, 0);
 }
 
 /* ---- writes ---- */
 
-void rules_begin_writing(struct writing *w)
+static bool changes_mode(const struct version *v, mode_t mode)
 {
-    w->begun_rev = history_revision();
-    all.renames_begun += w->is_rename;
-    if (w->size)
-        all.written_sizes[all.next_size++ % WRITTEN_SIZES] = w->size;
-    for (enum path p = 0; p < PATH_COUNT; p++)
-        all.openings[p] += w->is_opening && w->paths >> p & 1;
-}
-
-static bool changes_mode(const struct version *v)
-{
-    return v->facts.exists && v->facts.mode != v[-1].facts.mode;
+    return v->facts.mode == mode && v[-1].facts.mode != mode;
 }
 
 /* The write is that version or a later one. */
@@ -527,80 +715,33 @@ static void raise_written_rev(const struct writing *w, enum path p)
     const struct version *versions = history_versions(p, &count);
     int64_t rev = 0;
 
-    for (size_t at = count; at-- > 0 && versions[at].rev > w->begun_rev;)
-        if (versions[at].is_by_mount && (!w->is_chmod || changes_mode(&versions[at])))
+    for (size_t at = count; at-- > 0 && versions[at].rev > w->begun.rev;)
+        if (versions[at].is_by_mount && (w->kind != WRITING_CHMOD || changes_mode(&versions[at], w->mode)))
             rev = versions[at].rev;
-    if (rev > all.written_revs[p])
-        all.written_revs[p] = rev;
-}
-
-static void end_rename(const struct writing *w, int error)
-{
-    struct move before[PATH_COUNT];
-
-    memcpy(before, all.moves, sizeof before);
-    all.renames_ended++;
-    if (error == ETIMEDOUT)
-        all.failed_rename_notice = device_mount()->teller.last;
-    for (enum path p = 0; p < PATH_COUNT; p++) {
-        enum path source = path_counterpart(p, w->from, w->to);
-
-        if (!(w->paths >> p & 1))
-            continue;
-        all.renamed_revs[p] = history_revision();
-        if (!error)
-            all.moves[p] = (struct move){source, before[source].ended_rev ? before[source].source : source, history_revision()};
-    }
+    if (w->kind == WRITING_CHMOD)
+        all.chmod_revs[p] = later_of(all.chmod_revs[p], rev);
+    if (w->kind != WRITING_CHMOD || !path_rows[p].is_dir) /* the mode of a directory says nothing about its names */
+        all.written_revs[p] = later_of(all.written_revs[p], rev);
 }
 
 void rules_end_writing(const struct writing *w, int error)
 {
-    if (w->is_rename)
-        end_rename(w, error);
     world.totals.judged += !error;
     for (enum path p = 0; p < PATH_COUNT; p++) {
-        if (!(w->paths >> p & 1))
+        if (!(w->paths & path_bit(p)))
             continue;
         if (!error) {
             raise_written_rev(w, p);
-            all.changed_revs[p] = history_revision();
+            all.changed_revs[p] = w->ended_rev;
         }
-        all.has_failed_write[p] |= error == ETIMEDOUT;
-        if (w->is_opening) {
-            all.late_revs[p] = w->has_created ? 1 : w->begun_rev + 1;
-            all.openings[p]--;
-            all.opened_ns[p] = world.now_ns + (error == ETIMEDOUT || error == EHOSTUNREACH ? FAILED_CLOSING_NS : 0);
-        }
+        if (w->kind == WRITING_RENAME)
+            all.renamed_revs[p] = w->ended_rev;
+        if (writing_opens(w))
+            all.late_revs[p] = w->has_created ? 1 : w->begun.rev + 1;
     }
-    if (w->is_rename && (error == EBUSY || (error == EXDEV && world.plan.has_faults))) /* a file below it has a commit that waits */
-        return;
-    if (error && error != ENOENT && error != EEXIST && error != ENOTEMPTY && error != EINTR)
-        rules_judge_error("a change", error);
 }
 
 void rules_note_kept_open(enum path p, bool is_open)
 {
     all.kept_open[p] += is_open ? 1 : -1;
-}
-
-void rules_note_append(const struct writing *w, unsigned number, bool is_acknowledged)
-{
-    if (w->begun_rev < history_restore_rev())
-        is_acknowledged = false;
-    all.appends = mem_grow(all.appends, &all.append_cap, all.append_count + 1, sizeof *all.appends);
-    all.appends[all.append_count++] = (struct append){number, history_revision(), is_acknowledged};
-}
-
-void rules_judge_log(struct slice content)
-{
-    for (const struct append *a = all.appends; a < all.appends + all.append_count; a++) {
-        char start[16];
-        size_t len = (size_t)snprintf(start, sizeof start, "<%u>", a->number);
-        const uint8_t *first = memmem(content.data, content.len, start, len);
-
-        if (!first && a->is_acknowledged)
-            world_alarm("append: the log lacks the acknowledged record %u", a->number);
-        if (first && memmem(first + 1, content.len - (size_t)(first + 1 - content.data), start, len))
-            world_alarm("append: the log has record %u twice", a->number);
-    }
 }

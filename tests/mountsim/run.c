@@ -8,6 +8,7 @@
 #include "fsd/client/history.h"
 #include "fsd/inode/ino_check.h"
 #include "fsd/mount.h"
+#include "tests/mountsim/appends.h"
 #include "tests/mountsim/caches.h"
 #include "tests/mountsim/faults.h"
 #include "tests/mountsim/link.h"
@@ -25,7 +26,7 @@
 #define SETTLE_NS (7 * NS_PER_S) /* the mount reconnects, and the kernel remembers an absent name for 5 s */
 #define OTHERS_PAUSE_NS_MAX NS_PER_S
 #define SHELLS_MAX 4u
-#define TASKS_MAX (SHELLS_MAX + 2)
+#define TASKS_MAX (SHELLS_MAX + 3)
 #define MOUNTS_MAX 3u
 #define PATH_BYTES 200
 
@@ -48,6 +49,7 @@ void run_step(struct loop *mount_loop)
     store_run();
     next_ns = task_run_due();
     link_ns = link_run();
+    journal_step();
     if (link_ns < next_ns)
         next_ns = link_ns;
     if (activity != world.activity)
@@ -120,22 +122,21 @@ static void run_others(int64_t until_ns)
 static void run_others_until_restore(void)
 {
     bool keeps_cluster_id = draw_chance(50);
-    int64_t backup_rev;
 
     run_others(world.now_ns + draw_time_ns(NS_PER_MS, ROUND_NS / 4));
     store_run();
     store_back_up();
-    backup_rev = history_revision();
     run_others(world.now_ns + draw_time_ns(10 * NS_PER_MS, ROUND_NS / 2));
+    others_pause_rival(true);
     link_cut();
     store_restore(keeps_cluster_id);
-    rules_on_restore(backup_rev);
     task_sleep(NS_PER_MS);
     while (keeps_cluster_id && !history_is_verified(device_mount())) {
         if (world.now_ns > all.round_end_ns)
             link_heal(false);
         task_sleep(100 * NS_PER_MS);
     }
+    others_pause_rival(false);
 }
 
 static void *others_main(void *arg)
@@ -144,6 +145,13 @@ static void *others_main(void *arg)
     if (world.plan.has_restore && !history_restore_rev())
         run_others_until_restore();
     run_others(all.round_end_ns);
+    return NULL;
+}
+
+static void *rival_main(void *arg)
+{
+    (void)arg;
+    others_run_rival(all.round_end_ns);
     return NULL;
 }
 
@@ -164,6 +172,7 @@ static void run_round(struct loop *mount_loop)
     all.round_end_ns = world.now_ns + ROUND_NS;
     tasks[count++] = task_start(others_main, NULL);
     tasks[count++] = task_start(faults_main, NULL);
+    tasks[count++] = task_start(rival_main, NULL);
     for (unsigned shells = 1 + draw(SHELLS_MAX); shells; shells--)
         tasks[count++] = task_start(shell_main, NULL);
     run_tasks(mount_loop, tasks, count);
@@ -280,5 +289,5 @@ void run_seed(uint64_t seed, const char *dir)
             link_set_state(LINK_REFUSED);
     }
     INVARIANT(mvcc_get(store_keys(), slice_of_text(PREFIX "log"), 0, true, &log) == ST_OK);
-    rules_judge_log(log.value);
+    appends_judge(log.value);
 }

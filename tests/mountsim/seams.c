@@ -56,6 +56,7 @@ void __wrap_log_write(enum log_level level, const char *event, const char *forma
 
     (void)level;
     world.noticed_restores += strcmp(event, "mount.store_replaced") == 0;
+    world.missed_events += strcmp(event, "mount.events_missed") == 0;
     if (!world.is_tracing || strncmp(event, "mount.", strlen("mount.")) != 0)
         return;
     va_start(args, format);

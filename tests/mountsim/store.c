@@ -193,6 +193,11 @@ void store_draw_member(void)
     TRACE("the link leads to the %s", all.chosen == all.leader ? "leader" : "replica");
 }
 
+bool store_serves_old_revisions(void)
+{
+    return all.chosen == all.replica && store_is_lagging();
+}
+
 bool store_is_lagging(void)
 {
     return all.hold != NODE_HOLDS_MAX;
@@ -234,6 +239,7 @@ void store_back_up(void)
             copy_file(from, to, e->d_name);
     closedir(from);
     closedir(to);
+    history_note_backup();
     all.backup = memory_disk_after_kill(all.leader->options.disk);
 }
 

@@ -32,6 +32,8 @@ void store_draw_member(void);
 /* Stops or resumes applying entries on the replica, as a stalled disk does. */
 void store_set_lagging(bool is_lagging);
 bool store_is_lagging(void);
+/* Returns whether the member that the mount uses is the lagging one. */
+bool store_serves_old_revisions(void);
 
 void store_back_up(void);
 /* Replaces the store by its backup. raftctl's restore makes a new cluster ID; etcd's restore and a copied data directory keep it. */

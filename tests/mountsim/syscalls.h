@@ -16,7 +16,7 @@ int sys_stat(const struct caller *c, const char *path, struct fuse_attr *ret_att
 int sys_chmod(const struct caller *c, const char *path, mode_t mode);
 /* mode: of a new file. */
 int sys_open(const struct caller *c, const char *path, uint32_t flags, mode_t mode, struct open_file *ret_file);
-/* Reads from the start until the end. */
+/* Reads until the end. It starts at the offset that is the length of *ret_content, and appends to that. */
 int sys_read_all(const struct caller *c, const struct open_file *f, struct buf *ret_content);
 /* Writes at the start, or with O_APPEND at the end. */
 int sys_write(const struct caller *c, const struct open_file *f, struct slice data);

@@ -15,6 +15,7 @@
 #include "common/buf.h"
 #include "common/cleanup.h"
 #include "common/invariant.h"
+#include "tests/mountsim/exceptions.h"
 #include "tests/mountsim/run.h"
 #include "tests/mountsim/world.h"
 #include "tests/unit/temp_dir.h"
@@ -28,21 +29,6 @@ struct settings {
     uint64_t first, count;
     double seconds; /* 0: no limit */
     bool keeps_going, is_verbose;
-};
-
-static const char *const exception_names[EXCEPTION_COUNT] = {
-    [EXCEPTION_STALE_NAME] = "a call fails with ESTALE while its file or directory is replaced",
-    [EXCEPTION_REMOVED_DIRECTORY] = "a directory that is removed after its open lists nothing, as on a disk",
-    [EXCEPTION_UNCOMMITTED] = "a file that a local program has created, truncated or extended shows before its commit",
-    [EXCEPTION_LOCAL_RENAME] = "a call follows its inode through a local rename, as on a disk",
-    [EXCEPTION_OFFLINE_LISTING] = "a listing in an outage joins the offline cache with names that the mount has shown since",
-    [EXCEPTION_MOVED_CACHE] = "the target of a local rename lacks a change that another client had made at the source",
-    [EXCEPTION_REPLACED_FILE] = "after a local write, a late invalidation leaves the name to another client's earlier file",
-    [EXCEPTION_GAP_OF_CLAIM] = "the winner of a mkdir gets an outdated lookup until the invalidation of that name ends",
-    [EXCEPTION_OPEN_BEFORE_CHMOD] = "a descriptor that was opened while the file was public reads later content, as on a disk",
-    [EXCEPTION_UNREADABLE] = "a name that has changed after the offline cache's revision is unreadable in an outage",
-    [EXCEPTION_TORN_FILE] = "a stat mixes two revisions of a file that has lost its name while it was open, or by a restore",
-    [EXCEPTION_OVERTAKEN] = "an answer goes back behind one that overlapped a listing or a late invalidation",
 };
 
 /* Runs a seed in a child. Returns whether it has passed, and then fills in *ret_totals, which the child must share. */
@@ -136,8 +122,6 @@ static double used_seconds(void)
 
 static void print_totals(const struct totals *t, uint64_t seeds, uint64_t alarms)
 {
-    for (unsigned i = 0; i < EXCEPTION_COUNT; i++)
-        printf("TOLERATED %" PRIu64 " mountsim: %s\n", t->exceptions[i], exception_names[i]);
     printf("%" PRIu64 " calls judged, of which %" PRIu64 " under a lock and %" PRIu64 " in an outage; %" PRIu64 " failed; %" PRIu64
            " requests\n",
            t->judged, t->held_reads, t->offline_reads, t->failed_calls, t->requests);
@@ -176,6 +160,7 @@ int main(int argc, char **argv)
         else
             alarms++;
     }
+    alarms += exceptions_report(&sum, seeds);
     print_totals(&sum, seeds, alarms);
     if (alarms)
         printf("to see the whole trace: %s -v SEED\n", argv[0]);

@@ -29,17 +29,28 @@ struct plan {
     unsigned late_percent; /* of the responses, events and invalidations, which are delayed */
 };
 
-/* The answers that a rule accepts although they break it. doc/testing.md gives the reasons. */
+/* The results that a rule accepts although they break it (exceptions.h). */
 enum exception {
-    EXCEPTION_STALE_NAME,
+    EXCEPTION_OUTAGE,
+    EXCEPTION_LOST_LOCK,
+    EXCEPTION_LOCK_WAIT,
+    EXCEPTION_BUSY_RENAME,
+    EXCEPTION_STALE_DIRECTORY,
+    EXCEPTION_STALE_FILE,
+    EXCEPTION_STALE_STORE,
+    EXCEPTION_UNDONE_APPEND,
     EXCEPTION_REMOVED_DIRECTORY,
     EXCEPTION_UNCOMMITTED,
+    EXCEPTION_OWN_NAME,
     EXCEPTION_LOCAL_RENAME,
     EXCEPTION_OFFLINE_LISTING,
+    EXCEPTION_OFFLINE_MODE,
+    EXCEPTION_ROOT_TIME,
     EXCEPTION_MOVED_CACHE,
     EXCEPTION_REPLACED_FILE,
     EXCEPTION_GAP_OF_CLAIM,
     EXCEPTION_OPEN_BEFORE_CHMOD,
+    EXCEPTION_RESTARTED_READER,
     EXCEPTION_UNREADABLE,
     EXCEPTION_TORN_FILE,
     EXCEPTION_OVERTAKEN,
@@ -56,9 +67,10 @@ extern struct world {
     struct rng rng;
     struct plan plan;
     struct totals totals;
-    uint64_t activity; /* grows whenever a message moves; while it stands still, the clock takes longer steps */
+    uint64_t activity;      /* grows whenever a message moves; while it stands still, the clock takes longer steps */
+    int64_t lost_notice_ns; /* when an invalidation last overtook a reply, and found no inode */
     unsigned last_content;
-    unsigned noticed_restores; /* that the mount has logged */
+    unsigned noticed_restores, missed_events; /* that the mount has logged */
     bool is_tracing;
 } world;
 
