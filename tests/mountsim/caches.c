@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/mountsim/caches.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -227,27 +228,34 @@ static void store(const struct fuse_notify_store_out *n)
     inode_drop_pages(i);
 }
 
-/* fuse_reverse_inval_entry(). Linux 7.0 finds the dentry before it takes the lock, and skips an absent name. */
-static void invalidate_name(uint64_t dir_id, bool only_expires, const char *name)
+/*
+ * fuse_reverse_inval_entry(). Linux 7.0 finds the dentry before it takes the lock. So it misses a name whose first reply has yet to be
+ * stored, and one that a rename moves while it waits. It also skips an absent name.
+ */
+static int invalidate_name(uint64_t dir_id, bool only_expires, const char *name)
 {
     CLEANUP(inode_cleanup) struct inode *dir = inode_ref(find_inode(dir_id));
     struct dentry *d = dir ? dentry_find(dir, name) : NULL;
+    uint64_t found_id = d && d->inode ? d->inode->id : 0;
+    bool is_lost;
 
     if (!dir || (world.plan.is_linux_7_0 && !d))
-        return;
+        return ENOENT;
     rwlock_write(&dir->lock);
-    TRACE("        invalidate %u %s", (unsigned)(dir_id % 1000), name);
     d = dentry_find(dir, name);
-    if (d && (d->inode || !world.plan.is_linux_7_0)) {
+    is_lost = !d || (world.plan.is_linux_7_0 && (!d->inode || d->inode->id != found_id));
+    TRACE("        invalidate %u %s%s", (unsigned)(dir_id % 1000), name, is_lost ? ": ENOENT" : "");
+    if (!is_lost) {
         inode_note_changed_directory(dir);
         d->valid_ns = 0;
         if (!only_expires)
             drop_tree(d);
     }
     rwlock_release(&dir->lock);
+    return is_lost ? ENOENT : 0;
 }
 
-void caches_notify(int code, struct slice body)
+int caches_notify(int code, struct slice body)
 {
     union {
         struct fuse_notify_inval_inode_out inode;
@@ -266,7 +274,8 @@ void caches_notify(int code, struct slice body)
     else if (code == FUSE_NOTIFY_STORE)
         store(&n.store);
     else if (code == FUSE_NOTIFY_INVAL_ENTRY)
-        invalidate_name(n.name.parent, n.name.flags & EXPIRE_ONLY, (const char *)body.data + sizeof n.name);
+        return invalidate_name(n.name.parent, n.name.flags & EXPIRE_ONLY, (const char *)body.data + sizeof n.name);
+    return 0;
 }
 
 /* ---- all caches ---- */

@@ -48,8 +48,8 @@ struct inode *caches_root(void);
 uint64_t caches_version(void);
 /* Frees the cached names, as memory pressure does. */
 void caches_shrink(void);
-/* For device_open(). The invalidation of a name waits for the lock of its directory. */
-void caches_notify(int code, struct slice body);
+/* For device_open(). The invalidation of a name waits for the lock of its directory, and can return ENOENT. */
+int caches_notify(int code, struct slice body);
 
 struct inode *inode_ref(struct inode *i);
 void inode_unref(struct inode *i);

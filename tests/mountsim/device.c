@@ -36,7 +36,7 @@ static struct {
     uint64_t unique;
     unsigned unstored_replies;
     LIST_HEAD(, waiter) waiters;
-    void (*notice_fn)(int code, struct slice body);
+    int (*notice_fn)(int code, struct slice body);
     const struct fs *fs;
 } all = {.fds = {-1, -1}};
 
@@ -115,6 +115,7 @@ ssize_t device_write(const struct iovec *parts, int count)
 {
     CLEANUP(buf_fini) struct buf message = {0};
     struct fuse_out_header head;
+    int error = 0;
 
     for (int i = 0; i < count; i++)
         buf_append(&message, parts[i].iov_base, parts[i].iov_len);
@@ -123,8 +124,11 @@ ssize_t device_write(const struct iovec *parts, int count)
     if (head.unique)
         take_reply(&head, slice_behind(buf_slice(&message), sizeof head));
     else
-        all.notice_fn(head.error, slice_behind(buf_slice(&message), sizeof head));
-    return head.len;
+        error = all.notice_fn(head.error, slice_behind(buf_slice(&message), sizeof head));
+    if (!error)
+        return head.len;
+    errno = error;
+    return -1;
 }
 
 /* The handshake captures the reply to INIT with a pipe in the place of the descriptor. */
@@ -141,7 +145,7 @@ static ssize_t write_reply(int fd, struct iovec *parts, int count, void *arg)
     return head.len;
 }
 
-int device_open(struct fuse_session *session, void (*notice_fn)(int code, struct slice body))
+int device_open(struct fuse_session *session, int (*notice_fn)(int code, struct slice body))
 {
     static const struct fuse_custom_io io = {.read = read_request, .writev = write_reply};
     const struct fuse_init_in init = {.major = FUSE_KERNEL_VERSION, .minor = MINOR, .max_readahead = 1u << 17, .flags = CAPABLE};

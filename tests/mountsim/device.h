@@ -28,8 +28,8 @@ struct request {
     struct slice data;
 };
 
-/* Connects a new session, and sends INIT. notice_fn gets each notification, on the stack of the thread that sends it. */
-int device_open(struct fuse_session *session, void (*notice_fn)(int code, struct slice body));
+/* Connects a new session, and sends INIT. notice_fn gets each notification, on the stack of its sender, and returns 0 or an errno. */
+int device_open(struct fuse_session *session, int (*notice_fn)(int code, struct slice body));
 void device_close(void);
 /* Returns the mount that has read from the device, or NULL. */
 const struct fs *device_mount(void);
