@@ -84,16 +84,20 @@ bool history_check_cluster(struct fs *fs, const Etcdserverpb__ResponseHeader *h)
     return true;
 }
 
+void history_note_rev(struct fs *fs, int64_t rev)
+{
+    recent_revisions_note(&fs->store->recent, rev, fs_watch_is_up(fs), loop_now_ns(fs->loop));
+    if (rev <= fs->store->seen_rev)
+        return;
+    fs->store->seen_rev = rev;
+    revclock_note(&fs->store->revclock, rev, clock_wall_ns());
+}
+
 void fs_note_revision(struct fs *fs, const Etcdserverpb__ResponseHeader *h)
 {
     history_check_cluster(fs, h);
-    if (!h)
-        return;
-    recent_revisions_note(&fs->store->recent, h->revision, fs_watch_is_up(fs), loop_now_ns(fs->loop));
-    if (h->revision <= fs->store->seen_rev)
-        return;
-    fs->store->seen_rev = h->revision;
-    revclock_note(&fs->store->revclock, h->revision, clock_wall_ns());
+    if (h)
+        history_note_rev(fs, h->revision);
 }
 
 /* ---- the check ---- */

@@ -42,5 +42,7 @@ void history_discard(struct fs *fs);
 bool history_check_cluster(struct fs *fs, const Etcdserverpb__ResponseHeader *h);
 /* Calls history_check_cluster(), and records the revision of the response. */
 void fs_note_revision(struct fs *fs, const Etcdserverpb__ResponseHeader *h);
+/* Records that the store has reached rev, and when. On etcd, that is the time of the files that were written up to it. */
+void history_note_rev(struct fs *fs, int64_t rev);
 
 #endif

@@ -17,7 +17,10 @@ static void record(struct restore_check *p, enum restore_probe_kind kind, const 
 {
     struct restore_probe *f = &p->probes[kind];
 
-    if (p->is_frozen || kv->mod_revision <= f->rev || !kv->key.len)
+    if (p->is_frozen || kv->mod_revision < f->rev || !kv->key.len)
+        return;
+    /* An exchange of directories puts a stamp twice in one revision, and the store keeps the last value. */
+    if (kv->mod_revision == f->rev && !slice_equal(slice_of(kv->key.data, kv->key.len), buf_slice(&p->keys[kind])))
         return;
     *f = (struct restore_probe){.rev = kv->mod_revision, .checksum = crc32c(0, kv->value.data, kv->value.len)};
     buf_clear(&p->keys[kind]);

@@ -244,8 +244,7 @@ static void grant(struct lock *l, int64_t rev)
     lock_cancel_wait(l);
     l->state = LOCK_GRANTED;
     /* The previous holder committed its writes before its unlock, which is visible at this revision. */
-    if (rev > fs->store->seen_rev)
-        fs->store->seen_rev = rev;
+    history_note_rev(fs, rev);
     l->fence.granted_rev = rev;
     l->has_read_file = false;
     lock_schedule(l, finish_grant, 0);

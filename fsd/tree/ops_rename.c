@@ -77,6 +77,15 @@ static void release_files(struct op *op)
     rename_of(op)->to_file = NULL;
 }
 
+/*
+ * The kernel moves the inode that it has, even if that was replaced or retired during the rename. The invalidation for that change has the
+ * old name. i is the inode that has the name in raftfs, or NULL.
+ */
+static bool may_move_other_inode(const struct ino *i)
+{
+    return !i || !i->lookups || !TAILQ_EMPTY(&i->retirees);
+}
+
 /* kv: what stands at the new name; other: at the old one, after an exchange. */
 static void move_state(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *other)
 {
@@ -101,13 +110,13 @@ static void move_state(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__
             ino_unlink(&fs->table, target);
         if (from)
             move_inode(fs, from, op->directory, to, kv->create_revision);
-        else
-            state_name_changed(fs, to); /* the kernel moves the inode of a file that was replaced */
+        if (may_move_other_inode(from))
+            state_name_changed(fs, to);
         if (from && !m->flags && buf_len(&m->to_end))
             from->named_rev = op->rev;
         if (target)
             move_inode(fs, target, m->from_parent, key, other->create_revision);
-        else if (other)
+        if (other && may_move_other_inode(target))
             state_name_changed(fs, key);
     }
     move_file(fs, op->file, kv, buf_slice(&m->attributes));

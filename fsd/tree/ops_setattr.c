@@ -320,10 +320,15 @@ static bool take_file(struct op *op, const Mvccpb__KeyValue *kv)
 {
     struct setattr_state *s = state_of(op);
 
-    if (!kv)
+    /* The watch may lag. The lookup of the kernel's only retry must not find this inode again. */
+    if (!kv) {
+        state_absent(op->fs, op->ino->view, ino_key(op->ino), slice_of(NULL, 0), op->rev);
         return false;
-    if (!s->is_by_name && ino_is_other_file(op->ino, file_identity_of(kv, &s->old)))
+    }
+    if (!s->is_by_name && ino_is_other_file(op->ino, file_identity_of(kv, &s->old))) {
+        state_identify(op->fs, ino_key(op->ino), file_identity_of(kv, &s->old), op->rev);
         return false;
+    }
     s->file = (struct attributes_file){kv->create_revision, kv->mod_revision};
     return true;
 }

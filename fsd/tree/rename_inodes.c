@@ -7,6 +7,7 @@
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
+#include "fsd/cache/torn.h"
 #include "fsd/tree/rename.h"
 #include "fsd/tree/resolve.h"
 
@@ -172,6 +173,7 @@ static void refresh_ino(struct op *op, struct ino *i)
     }
     ino_set_identity(i, moved_identity(op, ino_key(i), ino_identity(i)));
     i->mod_rev = op->rev;
+    torn_await_attributes(i, op->rev); /* its attributes name the old create revision, and an offline cache may have no newer ones */
     i->page_rev = 0;
     i->known = false;
     ino_set_value(&fs->table, i, NULL);
@@ -208,6 +210,8 @@ void rename_moved(struct op *op)
 
     op_name_changed(op, buf_slice(&op->end), op->rev);
     op_name_changed(op, buf_slice(&m->to_end), op->rev);
+    if (fs->teller.loses_invalidations) /* a directory that returns to an earlier name would get its absent names of then back */
+        absent_names_clear(&fs->table.absent);
     retire_readers(fs, from);
     detach_other_views(fs, view, from);
     if (rename_exchanges(op)) {

@@ -11,6 +11,7 @@ import pathlib
 import kv
 import preload
 import pytest
+from access.half_watch import HalfWatch
 from call_counts import counting
 from conftest import Keys, read, refusal, sh, wait_until, write
 from late_events import Proxy, compact, keys, other, proxy  # noqa: F401
@@ -135,6 +136,18 @@ def test_the_directories_of_a_new_key_are_found(mount, keys):
 
 def test_a_directory_that_is_moved_into_place_shows_its_names(mount):
     sh("mkdir app new; echo x >new/f; test ! -e app/f; mv app old; mv new app; test -e app/f; test ! -e old/f", cwd=mount.path)
+
+
+def test_a_directory_that_returns_to_its_name_shows_its_new_files(alone, mount_as, keys, clock):
+    with HalfWatch(alone.client_port) as link:
+        mount = mount_as("7.0.13", alone, source=link.url, clock=clock)
+        mount.wait_idle()
+        with clock.slowed(10):
+            sh("mkdir app; test ! -e app/f; mv app old", cwd=mount.path)
+            keys.put(b"old/f", b"x")
+            catch_up(mount)
+            link.passes = "nothing"
+            sh("mv old app; test -e app/f", cwd=mount.path)
 
 
 def test_a_gap_in_the_watch_ends_the_caching(mount, proxy, keys):
