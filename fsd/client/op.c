@@ -52,7 +52,9 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     op->what = what;
     op->has_caller = req != NULL;
     op->caller_uid = req ? fuse_req_ctx(req)->uid : 0;
+    op->caller_pid = req ? op_pid(op) : -1;
     op->begun_ns = loop_now_ns(fs->loop);
+    renumbering_begin_call(&fs->table.visitors, op->caller_pid, op->begun_ns);
     op->deadline_ns = op->begun_ns + fs->options.timeout_ns;
     op->idle_timeout_ns = fs->options.idle_timeout_ns;
     op->floor_rev = fs->store->seen_rev;
@@ -152,6 +154,7 @@ static void op_free(struct op *op)
     if (op->on_end)
         op->on_end(op);
     resume_after_closing(op);
+    renumbering_end_call(&fs->table.visitors, op->caller_pid, loop_now_ns(fs->loop));
     op_drop_turns(op);
     op_drop_listing(op);
     file_unref(&fs->table.files, op->file);

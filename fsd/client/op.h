@@ -130,6 +130,7 @@ struct op {
     void (*on_fail)(struct op *op, int error); /* before a failure is replied; may be NULL */
     struct failure_reason reason;              /* of its last failed request, for .status/last_error */
     uid_t caller_uid;                          /* valid if has_caller */
+    int32_t caller_pid;                        /* of the request, which may be gone; -1: there was none */
     bool has_caller;                           /* a local user made the call, or wrote the data that it commits */
     struct buf holder;                         /* if not empty, it is sent instead of the local user (fskeys/holder.h) */
     struct op_call call;

@@ -7,7 +7,7 @@
 #include "fsd/inode/ino.h"
 
 #define READER_NS NS_PER_S
-#define VISIT_NS (100 * NS_PER_MS) /* from a program's stat(2) to its fstat(2) */
+#define VISIT_NS (100 * NS_PER_MS) /* between two calls of a program, from its stat(2) to its fstat(2) */
 #define VISITS_WAIT_NS_MAX NS_PER_S
 #define NEVER INT64_MAX
 
@@ -80,7 +80,7 @@ static bool has_visitor(const struct visitors *v, int64_t now_ns)
     return false;
 }
 
-static void add_visitor(struct visitors *v, int32_t pid, int64_t now_ns)
+static void add_visitor(struct visitors *v, int32_t pid)
 {
     struct visitor *oldest = v->list;
 
@@ -88,7 +88,24 @@ static void add_visitor(struct visitors *v, int32_t pid, int64_t now_ns)
     for (unsigned n = 0; n < VISITORS_MAX; n++)
         if (v->list[n].until_ns < oldest->until_ns)
             oldest = &v->list[n];
-    *oldest = (struct visitor){pid, now_ns + VISIT_NS};
+    *oldest = (struct visitor){pid, NEVER};
+}
+
+static void move_end_of_visit(struct visitors *v, int32_t pid, int64_t now_ns, int64_t until_ns)
+{
+    for (unsigned n = 0; n < VISITORS_MAX; n++)
+        if (v->list[n].pid == pid && v->list[n].until_ns > now_ns)
+            v->list[n].until_ns = until_ns;
+}
+
+void renumbering_begin_call(struct visitors *v, int32_t pid, int64_t now_ns)
+{
+    move_end_of_visit(v, pid, now_ns, NEVER);
+}
+
+void renumbering_end_call(struct visitors *v, int32_t pid, int64_t now_ns)
+{
+    move_end_of_visit(v, pid, now_ns, now_ns + VISIT_NS);
 }
 
 void renumbering_note_close(struct visitors *v, int32_t pid)
@@ -118,6 +135,6 @@ bool renumbering_apply(struct ino_table *t, struct ino *i, int32_t pid, int64_t 
         return true;
     }
     if (!s.has_caller)
-        add_visitor(&t->visitors, pid, now_ns);
+        add_visitor(&t->visitors, pid);
     return false;
 }

@@ -9,6 +9,8 @@
  *   whose number has changed, and lock protocols compare it.
  * - cp(1) rejects a file whose number changes between its stat(2) and its fstat(2). So the change waits until raftfs has seen all stats for
  *   a moment, and then for up to a second until no thread is a visitor: one that has just examined the file, and has yet to close it.
+ *   A visit also ends when the thread has made no call for a moment. The time in a call does not count, because cp looks up its target in
+ *   between, which takes a round trip.
  */
 #ifndef FSD_INODE_RENUMBERING_H
 #define FSD_INODE_RENUMBERING_H
@@ -31,8 +33,11 @@ struct visitors {
 
 /* Returns whether the file has a stranded reader, so that the kernel must not cache its attributes. */
 bool renumbering_is_pending(const struct ino *i);
-/* Call it before a stat or an open by the thread pid. Returns true if the file has got its next generation. */
+/* Call it in a stat or an open by the thread pid. Returns true if the file has got its next generation. */
 bool renumbering_apply(struct ino_table *t, struct ino *i, int32_t pid, int64_t now_ns);
+/* Record that a call by the thread begins or ends, whichever file it is for. */
+void renumbering_begin_call(struct visitors *v, int32_t pid, int64_t now_ns);
+void renumbering_end_call(struct visitors *v, int32_t pid, int64_t now_ns);
 /* Records that a file which the thread has opened is closed. */
 void renumbering_note_close(struct visitors *v, int32_t pid);
 

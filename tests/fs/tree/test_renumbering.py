@@ -9,6 +9,7 @@ import sqlite3
 import subprocess
 
 import pytest
+from call_counts import CountingProxy
 from conftest import read, refusal, sh, wait_until, write
 from late_events import opened
 from stalls import one_thread
@@ -122,6 +123,25 @@ def test_the_number_does_not_change_during_a_copy(mount, there):
             mount.clock.advance(0.06)
             assert number(mount.at("f")) == cp.submit(end_copy).result() == first
             wait_until("the number changes after the close", lambda: number(mount.at("f")) != first)
+
+
+def test_the_number_does_not_change_while_a_copy_waits_for_the_store(store, mount_on, clock):
+    """cp looks up its target between its stat(2) and its open(2) of the source."""
+    with contextlib.closing(CountingProxy(store.leader().client_port, clock)) as proxy:
+        mount = mount_on(None, "allow_other", source=proxy.url, clock=clock)
+        write(mount.at("f"), b"old")
+        catch_up(mount)
+        with opened(mount.at("f")), one_thread() as cp:
+            age_readers(mount)
+            with clock.slowed(10_000):
+                write(mount.at("f"), b"new")
+                with proxy.holding(containing=b"the-target") as wait_held:
+                    copy = cp.submit(sh, "cp --no-target-directory f the-target", cwd=mount.path)
+                    wait_held()
+                    clock.advance(0.3)
+                    mount.counters()
+                copy.result()
+        assert read(mount.at("the-target")) == b"new"
 
 
 @pytest.mark.parametrize("keeper", ["writer", "flock", "fcntl"])
