@@ -78,6 +78,7 @@ struct opening {
     uint64_t marker_id;    /* the ID that this file gets (attributes.h) */
     struct ino *seat;      /* the kernel's inode if the name leads to another one by now; held; may be NULL */
     bool may_be_retry;     /* an open of the key by this process ID had got ESTALE when the request arrived */
+    bool has_no_path;      /* the kernel has repeated the open without a lookup, as for a bind mount or /proc/PID/fd */
     bool has_tested_store; /* the store has just shown that it takes writes (emptying.h) */
     int64_t needed_rev;    /* with a seat: the file's revision when the open was first ready to reply */
 };

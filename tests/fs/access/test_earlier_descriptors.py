@@ -5,12 +5,14 @@ import contextlib
 import fcntl
 import os
 import subprocess
+import tempfile
 
 import pytest
 import raftctl
 import servers
 from access.half_watch import HalfWatch
 from access.local_users import GROUP, UNIT_OPTIONS, USER, run_as_user
+from bind_mounts import bind_mount
 from conftest import WAIT_SECONDS, read, sh, wait_until
 from gateway import Gateway
 from inotify.inotify_events import watching
@@ -163,6 +165,27 @@ def test_every_command_hides_its_secret(store, mount_on, app, prepare):
     with opened_by_user(mount) as file:
         change()
         check_hidden(mount, file, b"", SECRET)
+
+
+@pytest.mark.parametrize("change", ["publication", "rename", "new directory"])
+def test_a_bind_mount_of_an_overwritten_file_does_not_lead_into_a_private_directory(store, mount_on, there, app, change):
+    """Any user gets the same from /proc/self/fd, with a descriptor that has O_PATH."""
+    app.publish(PUBLIC, 0o666)
+    mount = mount_on(store.leader(), *UNIT_OPTIONS)
+    with tempfile.NamedTemporaryFile() as covered, bind_mount(mount.at("app/f"), covered.name) as target:
+        with opened_by_user(mount):
+            app.publish(b"other", 0o666)
+            mount.wait_idle(ignore=SOON)
+        if change == "publication":
+            app.publish(SECRET, 0o666, directory_mode=0o700)
+        else:
+            close = "chmod 700 app" if change == "rename" else "rm -r app; mkdir -m 700 app"
+            sh(f"{close}; umask 0; echo '{SECRET.decode().strip()}' >app/new; mv app/new app/f", cwd=there.linearizable())
+        mount.wait_idle(ignore=SOON)
+        assert run_as_user(mount, f"cat {target}") == PUBLIC.decode()
+        assert os.stat(target).st_size == len(PUBLIC)
+        assert "Stale file handle" in run_as_user(mount, f"echo more >>{target}")
+        assert read(mount.linearizable("app/f")) == SECRET
 
 
 @pytest.mark.parametrize("has_file_id", [False, True])
