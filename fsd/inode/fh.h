@@ -62,6 +62,7 @@ struct fh {
     bool seen, begun;   /* its opener asked for the size; somebody has read: from then on its revision stays */
     bool told_newer;    /* ... and its opener heard of another size since: whoever starts over reads what he heard of */
     int32_t pid;        /* its opener */
+    int32_t process;    /* of its last fcntl(2) lock, or else of its opener; 0: not determined yet; -1: unknown */
     uint32_t uid, gid;  /* likewise */
     int32_t holder;     /* the process under whose lock that one acted (fence.h); 0: none */
     bool truncates;     /* opened with O_TRUNC: it commits file->truncate, and sets that again if it was dropped for lack of data */

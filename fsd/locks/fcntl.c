@@ -117,7 +117,8 @@ void fs_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
         if (fh->file && is_sqlite_index_lock(fh, &r))
             explain_sqlite_failure(req, fh);
         l = lock_new(fs->locks, fh, owner_of(fi), true, sleep, &r);
-        lock_set_holder(l, req, process_of_thread((int32_t)fuse_req_ctx(req)->pid));
+        fh->process = process_of_thread((int32_t)fuse_req_ctx(req)->pid);
+        lock_set_holder(l, req, fh->process);
         blocked_call_add_with_cancel(fs, &l->callers, req, on_interrupt, l);
         if (TAILQ_EMPTY(&l->callers))
             lock_free(l); /* already interrupted, or too many calls are blocked; the caller has its reply */

@@ -7,6 +7,7 @@ import fcntl
 import os
 import sqlite3
 import subprocess
+import threading
 
 import pytest
 from call_counts import CountingProxy
@@ -198,3 +199,21 @@ def test_sqlite_keeps_every_row_with_several_connections_in_one_process(mount, t
         new.execute("commit")
         (old if first == "writer" else new).execute("insert into t values (3)")
         assert remote.execute("select * from t").fetchall() == old.execute("select * from t").fetchall() == [(1,), (2,), (3,)]
+
+
+def test_sqlite_sees_new_rows_under_the_lock_of_a_connection_whose_thread_has_ended(mount, there):
+    def connect(where):
+        return stack.enter_context(contextlib.closing(sqlite3.connect(where.at("db"), isolation_level=None, check_same_thread=False)))
+
+    with contextlib.ExitStack() as stack:
+        remote = connect(there)
+        remote.execute("create table t(a)")
+        catch_up(mount)
+        with one_thread() as thread:
+            locker, thread_id = thread.submit(connect, mount).result(), thread.submit(threading.get_native_id).result()
+        wait_until("the thread has ended", lambda: not os.path.exists(f"/proc/{thread_id}"))
+        reader = stack.enter_context(contextlib.closing(sqlite3.connect(f"file:{mount.at('db')}?mode=ro", uri=True)))
+        assert reader.execute("select * from t").fetchall() == []
+        remote.execute("insert into t values (1)")
+        locker.execute("begin immediate")
+        assert reader.execute("select * from t").fetchall() == [(1,)]
