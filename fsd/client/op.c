@@ -596,13 +596,6 @@ void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then)
 
 /* ---- turns ---- */
 
-struct op *op_with_turn(const struct fs *fs, struct slice key)
-{
-    const struct name_lock *l = name_lock_find(&fs->ops->names, key);
-
-    return l ? l->owner : NULL;
-}
-
 void op_take_turn(struct op *op, struct slice key, op_go_fn go)
 {
     struct name_lock *l = op_find_lock(op, key);

@@ -221,7 +221,12 @@ bool op_awaits_move(struct op *op, const struct ino *i, struct slice response, o
 /* Like op_awaits_move() for op->parent, but it calls again(op) at once if that directory has moved since the request was built. */
 bool op_follows_parent(struct op *op, struct slice response, op_go_fn again);
 /* Returns the op that has the turn on the key, or NULL. */
-struct op *op_with_turn(const struct fs *fs, struct slice key);
+static inline struct op *op_with_turn(const struct fs *fs, struct slice key)
+{
+    const struct name_lock *l = name_lock_find(&fs->ops->names, key);
+
+    return l ? l->owner : NULL;
+}
 /* Returns true if the watch has not reached rev, and then calls go(op) when it advances. */
 bool op_awaits_rev(struct op *op, int64_t rev, op_go_fn go);
 /* Calls go(op) when the watch advances, comes or goes, or at the deadline. A signal does not end the wait. */
