@@ -40,11 +40,22 @@ bool emptying_delays_open(struct op *op, op_go_fn go)
 
     if (!discards_content(op) || o->has_tested_store || !expects_failure(op->fs))
         return false;
-    /* Without a condition the put never runs, so the request can be repeated. It still needs a quorum and free space. */
+    /*
+     * Without a condition the put never runs, so the request can be repeated. It still needs a quorum and free space. The range keeps the
+     * offline cache from answering.
+     */
     buf_clear(&op->request);
     txn_range(&op->request, TXN_THEN, &(struct range_args){.key = ino_key(op->ino), .keys_only = true});
     txn_put(&op->request, TXN_ELSE, ino_key(op->ino), slice_of(NULL, 0), 0);
     op->wait.go = go;
     op_call(op, PATH_TXN, true, on_tested);
     return true;
+}
+
+/* Only a handle's first write: the later ones of a running program stay buffered through an outage. */
+bool emptying_forbids_buffering(const struct fs *fs, const struct fh *fh, off_t offset)
+{
+    if (fs->options.commit != COMMIT_AUTO || fh->file->is_staged)
+        return false;
+    return !offset && !fh->wrote && expects_failure(fs);
 }

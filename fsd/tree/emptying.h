@@ -13,5 +13,7 @@
 
 /* Returns true if the open of op->ino has to wait for that test. It then fails op, or calls go(op), which checks again. */
 bool emptying_delays_open(struct op *op, op_go_fn go);
+/* Returns whether a write must not be buffered. Its failure would be as silent, because a shell ignores the error of close(2). */
+bool emptying_forbids_buffering(const struct fs *fs, const struct fh *fh, off_t offset);
 
 #endif

@@ -7,6 +7,7 @@
 #include "fsd/client/fence.h"
 #include "fsd/tree/closing.h"
 #include "fsd/tree/commit_txn.h"
+#include "fsd/tree/emptying.h"
 #include "fsd/tree/page_cache.h"
 #include "fsd/tree/tree.h"
 
@@ -78,6 +79,7 @@ static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct s
     struct fh *fh = fh_of(fi);
     size_t size = data.len;
     uint64_t end = (uint64_t)off + size;
+    bool must_commit = emptying_forbids_buffering(fs, fh, off);
     struct op *op;
 
     fh->append = fi->flags & O_APPEND; /* fcntl(2) may have changed it */
@@ -101,7 +103,7 @@ static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct s
     if (!fh->wrote)
         fh->fence_epoch = fs->fences->epoch;
     file_hold(fh, fh->append ? OFFSET_END : (uint64_t)off, data);
-    if (!commit_is_due(fs->options.commit, AT_WRITE, fh, commit_write_end((uint64_t)off, size, fs->piece_bytes))) {
+    if (!must_commit && !commit_is_due(fs->options.commit, AT_WRITE, fh, commit_write_end((uint64_t)off, size, fs->piece_bytes))) {
         commit_timer_start(fs);
         file_acknowledge_last(fh, size);
         fuse_reply_write(req, size);

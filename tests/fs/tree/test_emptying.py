@@ -55,6 +55,21 @@ def test_an_emptying_fails_while_the_store_is_unreachable(proxy, mount, keys, re
     assert read(mount.linearizable("allowed")) == b""
 
 
+@pytest.mark.parametrize("name", ["lock", "absent"])
+def test_a_write_that_is_usually_buffered_fails_while_the_store_is_unreachable(proxy, mount, name):
+    assert not os.path.exists(mount.at("absent"))
+    with unreachable(proxy, mount):
+        assert sh(f"printf %4096s x >{name}", cwd=mount.path, check=False).returncode
+    assert sh(f"cat {name}", cwd=mount.linearizable(), check=False).stdout == ""
+
+
+def test_a_command_that_has_begun_before_the_outage_fails_at_its_first_write(proxy, mount, keys):
+    with open(mount.at("allowed"), "wb", buffering=0) as output, unreachable(proxy, mount):
+        assert refusal(lambda: output.write(bytes(4096))) == errno.EHOSTUNREACH
+    assert read(mount.linearizable("allowed")) == b"old-key\n"
+    assert keys.history(b"allowed") == [b"old-key\n"]
+
+
 def test_opens_that_discard_nothing_need_no_store(proxy, mount):
     with unreachable(proxy, mount):
         sh("exec 9>lock 8>>allowed 7<>allowed", cwd=mount.path)
