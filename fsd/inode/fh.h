@@ -61,6 +61,8 @@ struct fh {
     struct page_reads pages;
     bool seen, begun;   /* its opener asked for the size; somebody has read: from then on its revision stays */
     bool told_newer;    /* ... and its opener heard of another size since: whoever starts over reads what he heard of */
+    bool is_at_end;     /* its last read returned nothing */
+    bool polls_end;     /* its opener has asked for the size after such a read, as tail -f does */
     int32_t pid;        /* its opener */
     int32_t process;    /* of its last fcntl(2) lock, or else of its opener; 0: not determined yet; -1: unknown */
     uint32_t uid, gid;  /* likewise */

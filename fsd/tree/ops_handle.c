@@ -21,6 +21,14 @@ void fh_take_newest(struct fh *fh)
         fh_set_value(fh, i->value, i->mod_rev);
 }
 
+/* Returns whether the reader, which fstat(2) has given the size of a newer revision, starts again or has finished its own revision. */
+static bool moves_on(const struct fh *fh, off_t off)
+{
+    if (!fh->told_newer)
+        return false;
+    return off == 0 || (fh->polls_end && (uint64_t)off >= blob_slice(fh->value).len);
+}
+
 static void tree_read(fuse_req_t req, const struct fuse_file_info *fi, size_t size, off_t off)
 {
     struct fh *fh = fh_of(fi);
@@ -28,13 +36,15 @@ static void tree_read(fuse_req_t req, const struct fuse_file_info *fi, size_t si
     struct slice value;
     size_t left;
 
-    if (off == 0 && fh->told_newer) { /* the reader starts again after fstat(2) gave it the size of a newer revision */
+    if (moves_on(fh, off)) {
         fh->told_newer = false;
         fh_take_newest(fh);
     }
     fh->begun = true;
     value = fh_visible(fh, &scratch);
     left = (uint64_t)off < value.len ? value.len - (size_t)off : 0;
+    fh->is_at_end = !left;
+    fh->polls_end &= fh->is_at_end;
     ino_touch(&fs_of(req)->table, fh->ino);
     fuse_reply_buf(req, left ? (const char *)value.data + off : NULL, size < left ? size : left);
     buf_fini(&scratch);

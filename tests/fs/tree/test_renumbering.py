@@ -77,6 +77,32 @@ def test_tail_that_began_beside_a_writer_follows_its_truncated_log(mount, tmp_pa
     assert read(tmp_path / "output") == b"the first line\nsecond\nthird\n"
 
 
+@pytest.mark.parametrize(("content", "printed"), [("new", "new\n"), ("equal", ""), ("first, and more", " and more\n")])
+def test_tail_that_began_beside_a_writer_follows_an_overwrite_as_on_a_disk(mount, there, tmp_path, content, printed):
+    with contextlib.ExitStack() as stack:
+        with open(mount.at("log"), "ab", buffering=0) as log:
+            log.write(b"first\n")
+            wait_for = stack.enter_context(following(mount.at("log"), tmp_path / "output"))
+            wait_for(b"first")
+        overwrite(mount, there, f"{content}\n".encode(), "log")
+        if printed:
+            wait_for(printed[:-1].encode())
+        for line in ("second", "third"):
+            sh(f"echo {line} >>log", cwd=there.path)
+            wait_for(line.encode())
+    assert (tmp_path / "output").read_text() == f"first\n{printed}second\nthird\n"
+
+
+def test_a_reader_that_asks_for_the_size_before_its_end_keeps_its_revision(mount, there):
+    with open(mount.at("f"), "ab", buffering=0) as writer:
+        writer.write(b"old")
+        with opened(mount.at("f")) as fd:
+            assert os.read(fd, 1) == b"o"
+            overwrite(mount, there, b"new and longer")
+            os.fstat(fd)
+            assert [os.read(fd, 99) for _ in range(3)] == [b"ld", b"", b""]
+
+
 def test_only_a_file_with_a_reader_left_behind_gets_a_new_number(mount, there):
     for name in ("f", "appended", "closed"):
         overwrite(mount, there, b"old", name)
