@@ -133,10 +133,12 @@ void names_add_key(struct fs *fs, struct slice key, int64_t rev)
     names_check_listings(fs, key, rev);
 }
 
-void names_renumber_if_due(struct fs *fs, struct ino *i, int32_t pid)
+enum renumbering names_renumber_if_due(struct fs *fs, struct ino *i, int32_t pid)
 {
-    struct ino *dir = renumbering_apply(&fs->table, i, pid, loop_now_ns(fs->loop)) ? ino_by_id(&fs->table, i->parent_id) : NULL;
+    enum renumbering result = renumbering_apply(&fs->table, i, pid, loop_now_ns(fs->loop));
+    struct ino *dir = result == RENUMBERING_DONE ? ino_by_id(&fs->table, i->parent_id) : NULL;
 
     if (dir)
         tell_pages(&fs->teller, dir); /* the kernel's listing has the old number */
+    return result;
 }

@@ -20,6 +20,6 @@ void names_add_key(struct fs *fs, struct slice key, int64_t rev);
 /* Call it when the directory's marker is gone, and its name has expired. If the kernel may keep the name, a stat then asks the store. */
 void names_doubt_directory(struct fs *fs, struct slice prefix);
 /* Gives the file a new st_ino if that is due (fsd/inode/renumbering.h). Call it before a stat or an open by the thread pid. */
-void names_renumber_if_due(struct fs *fs, struct ino *i, int32_t pid);
+enum renumbering names_renumber_if_due(struct fs *fs, struct ino *i, int32_t pid);
 
 #endif

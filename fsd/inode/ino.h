@@ -152,6 +152,12 @@ static inline bool ino_is_open(const struct ino *i)
     return !TAILQ_EMPTY(&i->readers) || !TAILQ_EMPTY(&i->writers);
 }
 
+/* Iterates over the inodes of one file: `named` itself, and then its retirees. Returns NULL after the last one. */
+static inline struct ino *ino_next_of_file(const struct ino *named, const struct ino *i)
+{
+    return i == named ? TAILQ_FIRST(&named->retirees) : TAILQ_NEXT(i, retiree);
+}
+
 /* Returns whether the inode has readers, or a retired inode whose readers get what is appended to it. */
 static inline bool ino_has_followers(const struct ino *i)
 {

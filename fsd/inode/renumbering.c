@@ -49,27 +49,16 @@ bool renumbering_is_pending(const struct ino *i)
 
 /* ---- programs that rely on the number ---- */
 
-static bool has_locking_reader(const struct ino *i)
-{
-    const struct fh *fh;
-
-    TAILQ_FOREACH (fh, &i->readers, link)
-        if (fh->drop_locks)
-            return true;
-    return false;
-}
-
 static bool is_written_or_locked(const struct ino_table *t, const struct ino *named)
 {
     const struct file *f = file_find(&t->files, ino_key(named));
-    const struct ino *old;
+    const struct fh *fh;
 
-    if (f && !TAILQ_EMPTY(&f->handles))
-        return true;
-    TAILQ_FOREACH (old, &named->retirees, retiree)
-        if (has_locking_reader(old))
-            return true;
-    return has_locking_reader(named);
+    for (const struct ino *i = named; i; i = ino_next_of_file(named, i))
+        TAILQ_FOREACH (fh, &i->readers, link)
+            if (fh->drop_locks)
+                return true;
+    return f && !TAILQ_EMPTY(&f->handles);
 }
 
 static bool has_visitor(const struct visitors *v, int64_t now_ns)
@@ -124,17 +113,22 @@ static bool is_due(const struct visitors *v, int64_t due_ns, int64_t now_ns)
     return !has_visitor(v, now_ns) || now_ns - due_ns >= VISITS_WAIT_NS_MAX;
 }
 
-bool renumbering_apply(struct ino_table *t, struct ino *i, int32_t pid, int64_t now_ns)
+enum renumbering renumbering_apply(struct ino_table *t, struct ino *i, int32_t pid, int64_t now_ns)
 {
     struct stranded s = find_stranded(i, pid, now_ns);
+    bool keeps_number;
 
     if (s.due_ns == NEVER)
-        return false;
-    if (is_due(&t->visitors, s.due_ns, now_ns) && !is_written_or_locked(t, i)) {
+        return RENUMBERING_NONE;
+    keeps_number = is_written_or_locked(t, i);
+    if (s.has_caller)
+        renumbering_note_close(&t->visitors, pid); /* it must not wait for its own visit of another file */
+    if (!keeps_number && is_due(&t->visitors, s.due_ns, now_ns)) {
         i->generation++;
-        return true;
+        return RENUMBERING_DONE;
     }
-    if (!s.has_caller)
-        add_visitor(&t->visitors, pid);
-    return false;
+    if (s.has_caller)
+        return keeps_number ? RENUMBERING_NONE : RENUMBERING_SOON;
+    add_visitor(&t->visitors, pid);
+    return RENUMBERING_NONE;
 }

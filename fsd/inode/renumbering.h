@@ -33,8 +33,14 @@ struct visitors {
 
 /* Returns whether the file has a stranded reader, so that the kernel must not cache its attributes. */
 bool renumbering_is_pending(const struct ino *i);
-/* Call it in a stat or an open by the thread pid. Returns true if the file has got its next generation. */
-bool renumbering_apply(struct ino_table *t, struct ino *i, int32_t pid, int64_t now_ns);
+
+enum renumbering {
+    RENUMBERING_NONE,
+    RENUMBERING_DONE, /* the file has got its next generation */
+    RENUMBERING_SOON, /* the caller is a stranded reader. Its stat must wait, because nginx trusts the result for a minute. */
+};
+/* Call it in a stat or an open by the thread pid. */
+enum renumbering renumbering_apply(struct ino_table *t, struct ino *i, int32_t pid, int64_t now_ns);
 /* Record that a call by the thread begins or ends, whichever file it is for. */
 void renumbering_begin_call(struct visitors *v, int32_t pid, int64_t now_ns);
 void renumbering_end_call(struct visitors *v, int32_t pid, int64_t now_ns);

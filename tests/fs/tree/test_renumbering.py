@@ -103,6 +103,17 @@ def test_a_reader_that_asks_for_the_size_before_its_end_keeps_its_revision(mount
             assert [os.read(fd, 99) for _ in range(3)] == [b"ld", b"", b""]
 
 
+def test_the_first_check_of_a_reader_left_behind_finds_the_new_number(mount, there):
+    """nginx checks a cached descriptor once a minute. With the old number, it serves the old content at the new length until then."""
+    overwrite(mount, there, b"old")
+    with opened(mount.at("f")) as fd:
+        age_readers(mount)
+        before = os.fstat(fd).st_ino
+        with mount.clock.slowed(5):
+            write(mount.at("f"), b"longer")
+            assert number(mount.at("f")) != before
+
+
 def test_only_a_file_with_a_reader_left_behind_gets_a_new_number(mount, there):
     for name in ("f", "appended", "closed"):
         overwrite(mount, there, b"old", name)
@@ -139,7 +150,7 @@ def test_the_number_does_not_change_during_a_copy(mount, there):
             return os.fstat(fd).st_ino
 
     overwrite(mount, there, b"old")
-    with opened(mount.at("f")), one_thread() as cp:
+    with opened(mount.at("f")), one_thread() as cp, one_thread() as ls:
         age_readers(mount)
         first = cp.submit(begin_copy).result()
         with mount.clock.slowed(10_000):
@@ -148,8 +159,8 @@ def test_the_number_does_not_change_during_a_copy(mount, there):
             mount.clock.advance(0.06)
             assert cp.submit(begin_copy).result() == first
             mount.clock.advance(0.06)
-            assert number(mount.at("f")) == cp.submit(end_copy).result() == first
-            wait_until("the number changes after the close", lambda: number(mount.at("f")) != first)
+            assert ls.submit(end_copy).result() == cp.submit(end_copy).result() == first
+            assert number(mount.at("f")) != first
 
 
 def test_the_number_does_not_change_while_a_copy_waits_for_the_store(store, mount_on, clock):
