@@ -33,14 +33,12 @@ static bool has_checked_reader(const struct ino *i)
     return false;
 }
 
-static bool reaches_checked_reader(const struct ino *i)
+static bool reaches_checked_reader(const struct ino *named)
 {
-    const struct ino *old;
-
-    TAILQ_FOREACH (old, &i->retirees, retiree)
-        if (has_checked_reader(old))
+    for (const struct ino *i = named; i; i = ino_next_of_file(named, i))
+        if (has_checked_reader(i))
             return true;
-    return has_checked_reader(i);
+    return false;
 }
 
 static bool may_replace_silently(const Mvccpb__Event *e, const struct ino *i)
