@@ -31,7 +31,7 @@ static const struct {
     [EXCEPTION_REPLACED_FILE] = {"replaced file", 10, "after a local write, a name leads to another client's earlier file"},
     [EXCEPTION_GAP_OF_CLAIM] = {"gap of a claim", 5, "the winner of a name gets an outdated lookup"},
     [EXCEPTION_OPEN_BEFORE_CHMOD] = {"open before chmod", 3, "a descriptor of a public file reads content that was private"},
-    [EXCEPTION_RESTARTED_READER] = {"restarted reader", 10, "a descriptor that is read from the start after a stat gets a newer revision"},
+    [EXCEPTION_RESTARTED_READER] = {"restarted reader", 10, "after a stat, a read from the start or the end gets a newer revision"},
     [EXCEPTION_UNREADABLE] = {"unreadable", 200, "the offline cache does not serve a name"},
     [EXCEPTION_TORN_FILE] = {"torn file", 5, "a stat has the size of one revision and the mode of another"},
     [EXCEPTION_OVERTAKEN] = {"overtaken", 5, "an answer goes back behind one that was ahead of the watch"},

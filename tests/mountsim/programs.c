@@ -159,11 +159,26 @@ static enum question content_question(enum path p)
     return path_rows[p].is_dir ? QUESTION_LIST : QUESTION_READ;
 }
 
+/* Replaces `content` by the revision from which the bytes after `offset` have come, if the descriptor has moved on to one. */
+static void read_continued_revision(struct shell *sh, size_t offset, struct buf *content)
+{
+    CLEANUP(buf_fini) struct buf whole = {0};
+    struct slice added = slice_of(buf_slice(content).data + offset, buf_len(content) - offset);
+
+    if (sys_read_all(&sh->self, &sh->held, &whole) || buf_len(&whole) < buf_len(content))
+        return;
+    if (!slice_equal(slice_of(buf_slice(&whole).data + offset, added.len), added))
+        return;
+    buf_fini(content);
+    *content = TAKE(whole);
+}
+
 /* A daemon reads its descriptor again from the start, as nginx does, or from its last end, as tail -f does. */
 static void read_held_again(struct shell *sh)
 {
     CLEANUP(buf_fini) struct buf content = {0};
     struct reading r;
+    size_t offset;
     int error;
 
     if (!sh->held.inode)
@@ -172,11 +187,13 @@ static void read_held_again(struct shell *sh)
     r.is_direct = sh->held.open_flags & FOPEN_DIRECT_IO;
     if (draw_chance(50))
         buf_append_slice(&content, buf_slice(&sh->held_content));
-    else
-        r.has_restarted = sh->used_paths & journal_follow_renames(r.path, sh->held_ns);
+    offset = buf_len(&content);
+    r.has_used_name = sh->used_paths & journal_follow_renames(r.path, sh->held_ns);
     TRACE("%d reads its open /%s from %zu", sh->self.pid, path_rows[r.path].path, buf_len(&content));
     error = sys_read_all(&sh->self, &sh->held, &content);
     TRACE("%d has read its open /%s: %s, size %zu", sh->self.pid, path_rows[r.path].path, text_of(error), buf_len(&content));
+    if (!error && offset && r.is_direct && r.has_used_name && !rules_was_content(&r, buf_slice(&content)))
+        read_continued_revision(sh, offset, &content);
     rules_judge_open_file(&r, error, buf_slice(&sh->held_content), buf_slice(&content));
     if (error)
         return;

@@ -671,8 +671,10 @@ void rules_judge(const struct reading *r, int error, struct facts answer)
 }
 
 /* A local rename can take the file to any other path. */
-static bool was_content(const struct reading *r, struct facts answer)
+bool rules_was_content(const struct reading *r, struct slice content)
 {
+    struct facts answer = facts_of_content(content);
+
     for (enum path p = 0; p <= PATH_LOG; p++)
         if (find_version(r, p, 0, 0, answer))
             return true;
@@ -682,7 +684,7 @@ static bool was_content(const struct reading *r, struct facts answer)
 /* The process has got the size of a newer revision from the kernel, and gets the content that fits it (doc/design/mount.md). */
 static bool is_restarted_reader(const struct reading *r)
 {
-    return r->is_direct && r->has_restarted &&
+    return r->is_direct && r->has_used_name &&
            exception_accept(EXCEPTION_RESTARTED_READER, r->path, "it has direct I/O, and its process has used the name");
 }
 
@@ -697,7 +699,7 @@ void rules_judge_open_file(const struct reading *r, int error, struct slice befo
     world.totals.judged++;
     if (slice_equal(content, before))
         return;
-    if (!was_content(r, answer) || (!slice_has_prefix(content, before) && !is_restarted_reader(r)))
+    if (!rules_was_content(r, content) || (!slice_has_prefix(content, before) && !is_restarted_reader(r)))
         object("open file", r, error, answer, 0);
 }
 

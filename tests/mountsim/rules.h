@@ -20,7 +20,7 @@ struct reading {
     int64_t left_rev;   /* the revision at which the caller last left a lock, whose release may have failed; INT64_MAX: it holds one */
     int64_t opened_rev; /* the store's revision when the open of a read returned */
     bool is_direct;     /* that open has chosen direct I/O */
-    bool has_restarted; /* the process reads its descriptor from the start, and has used the file's name since the open */
+    bool has_used_name; /* the process has used the file's name since the open */
     uint64_t mtime_ns;  /* that a stat has returned */
     /* Set by rules_begin_reading(). */
     struct moment begun;
@@ -40,6 +40,8 @@ void rules_begin_reading(struct reading *r);
 void rules_judge(const struct reading *r, int error, struct facts answer);
 /* Judges a further read of a descriptor, which has shown `before`. */
 void rules_judge_open_file(const struct reading *r, int error, struct slice before, struct slice content);
+/* Returns whether any file has had that content. */
+bool rules_was_content(const struct reading *r, struct slice content);
 
 void rules_end_writing(const struct writing *w, int error);
 /* Reports that a daemon has opened the path and keeps it open, or has closed it. */
