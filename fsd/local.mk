@@ -89,6 +89,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/commit_timer.c \
 	fsd/tree/commit_txn.c fsd/tree/commit_txn.h \
 	fsd/tree/emptying.c fsd/tree/emptying.h \
+	fsd/tree/inheritance.c fsd/tree/inheritance.h \
 	fsd/tree/known_name.c fsd/tree/known_name.h \
 	fsd/tree/late_open.c fsd/tree/late_open.h \
 	fsd/tree/outdated_inode.c fsd/tree/outdated_inode.h \

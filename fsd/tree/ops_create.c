@@ -11,6 +11,7 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
+#include "fsd/tree/inheritance.h"
 #include "fsd/tree/late_open.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/staging.h"
@@ -31,17 +32,28 @@ static int begin_making(struct op *op, mode_t mode)
     return mode & (S_ISUID | S_ISGID) ? EPERM : 0;
 }
 
+static void add_group(const struct op *op, struct attributes_change *c)
+{
+    const struct fs_options *o = &op->fs->options;
+    const struct opening *made = opening_of(op);
+    bool is_inherited = made->group_source == GROUP_OF_DIRECTORY;
+
+    c->gid = is_inherited ? made->directory_gid : fuse_req_ctx(op->req)->gid;
+    if (is_inherited || (made->group_source == GROUP_OF_CALLER && c->gid != o->gid && !o->one_gid))
+        c->set |= ATTRIBUTE_GID;
+}
+
 /* The message that keeps them; empty: they are the defaults. */
 static void attributes_to_make(const struct op *op, struct buf *ret_message)
 {
     const struct fs_options *o = &op->fs->options;
     const struct fuse_ctx *caller = fuse_req_ctx(op->req);
-    struct attributes_change c = {.mode = opening_of(op)->mode, .uid = caller->uid, .gid = caller->gid};
+    struct attributes_change c = {.mode = opening_of(op)->mode, .uid = caller->uid};
     struct attributes_file file = {.create_rev = opening_of(op)->marker_rev};
     mode_t usual = S_ISDIR(c.mode) ? DIR_MODE_DEFAULT : FILE_MODE_DEFAULT;
 
-    c.set = ((c.mode & 07777) != usual ? ATTRIBUTE_MODE : 0u) | (c.uid != o->uid && !o->one_uid ? ATTRIBUTE_UID : 0u) |
-            (c.gid != o->gid && !o->one_gid ? ATTRIBUTE_GID : 0u);
+    c.set = ((c.mode & 07777) != usual ? ATTRIBUTE_MODE : 0u) | (c.uid != o->uid && !o->one_uid ? ATTRIBUTE_UID : 0u);
+    add_group(op, &c);
     buf_clear(ret_message);
     if (c.set || file.create_rev)
         INVARIANT(attributes_change(NULL, &c, &file, &op->fs->arena, ret_message) == 0);
@@ -179,12 +191,17 @@ static void make_dir_in_turn(struct op *op)
     op_take_name(op, make_dir);
 }
 
+static void inherit_for_dir(struct op *op)
+{
+    inheritance_take(op, make_dir_in_turn);
+}
+
 static void on_dir_resolved(struct op *op)
 {
     if (!buf_len(&op->end))
         op_fail(op, EINVAL); /* %value is never a directory */
     else
-        op_enter(op, make_dir_in_turn);
+        op_enter(op, inherit_for_dir);
 }
 
 void tree_mkdir(struct op *op, const char *name, mode_t mode)
@@ -423,6 +440,11 @@ static void make_in_turn(struct op *op)
     op_take_name(op, make);
 }
 
+static void inherit_for_file(struct op *op)
+{
+    inheritance_take(op, make_in_turn);
+}
+
 static void on_file_resolved(struct op *op)
 {
     if (!buf_len(&op->key))
@@ -431,7 +453,7 @@ static void on_file_resolved(struct op *op)
         op_fail(op, EPERM); /* the end of the lease would delete the directory's marker, and with it the directory's mode */
     else if (!opening_of(op)->wants_handle || !opening_changes(opening_of(op)->fi.flags) ||
              permitted_to_write(op, buf_slice(&op->key), on_file_resolved))
-        op_enter(op, make_in_turn);
+        op_enter(op, inherit_for_file);
 }
 
 void tree_create(struct op *op, const char *name, const struct fuse_file_info *fi, mode_t mode)

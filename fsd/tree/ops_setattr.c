@@ -85,6 +85,11 @@ static bool may_change(const struct op *op, uid_t owner, const struct attributes
     return process_has_capability(caller->pid, c->set & (ATTRIBUTE_UID | ATTRIBUTE_GID) ? CAP_CHOWN : CAP_FOWNER, owner);
 }
 
+static mode_t unsupported_bits(const struct ino *i)
+{
+    return i->kind == INO_DIR ? S_ISUID : S_ISUID | S_ISGID;
+}
+
 /* Returns whether the stored or default mode equals `mode`, ignoring the mount options. */
 static bool has_mode(const struct ino *i, mode_t mode)
 {
@@ -166,7 +171,7 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
     if (*set & ATTRIBUTE_MODE && attr_is_link(op->ino))
         return ENOTSUP;
     /* Reject what the store or this mount cannot represent, instead of ignoring it. */
-    if (*set & ATTRIBUTE_MODE && c->mode & (S_ISUID | S_ISGID | o->never))
+    if (*set & ATTRIBUTE_MODE && c->mode & (unsupported_bits(op->ino) | o->never))
         return EPERM;
     if (*set & ATTRIBUTE_UID && o->one_uid && c->uid != o->uid)
         return EPERM;

@@ -63,6 +63,12 @@ void fs_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t n
 
 /* ---- files ---- */
 
+enum group_source {
+    GROUP_OF_CALLER,
+    GROUP_OF_DIRECTORY,
+    GROUP_DEFAULT, /* a setgid directory has no stored group, so the new file gets none either */
+};
+
 /* op->own of an open, create, mknod, mkdir or symlink. */
 struct opening {
     struct fuse_file_info fi;
@@ -81,6 +87,10 @@ struct opening {
     bool has_no_path;      /* the kernel has repeated the open without a lookup, as for a bind mount or /proc/PID/fd */
     bool has_tested_store; /* the store has just shown that it takes writes (emptying.h) */
     int64_t needed_rev;    /* with a seat: the file's revision when the open was first ready to reply */
+    /* inheritance.h */
+    enum group_source group_source;
+    gid_t directory_gid;
+    op_go_fn after_inheritance;
 };
 
 /* Returns whether an open with these flags can change the file. O_RDONLY | O_TRUNC does. */

@@ -355,8 +355,8 @@ def test_other_users_have_the_same_permissions_as_on_a_disk(store, mount_on):
         assert (os.lstat(shared.at("tmp", name)).st_uid, os.lstat(shared.at("tmp", name)).st_gid) == (NOBODY, NOBODY)
 
 
-@pytest.mark.parametrize("change", ["chmod u+s f", "chmod g+s d", "chmod 2755 d"])
-def test_setuid_and_setgid_bits_are_refused(mount, change):
+@pytest.mark.parametrize("change", ["chmod u+s f", "chmod g+s f", "chmod 6755 d"])
+def test_the_setuid_bit_and_the_setgid_bit_of_a_file_are_refused(mount, change):
     sh("echo v > f; mkdir d", cwd=mount.path)
     assert "Operation not permitted" in sh(change, cwd=mount.path, check=False).stderr
     assert (mode(mount.at("f")), mode(mount.at("d"))) == (0o644, 0o755)
