@@ -12,6 +12,11 @@ mode_t entry_default_mode(bool is_dir)
     return is_dir ? S_IFDIR | DIR_MODE_DEFAULT : S_IFREG | FILE_MODE_DEFAULT;
 }
 
+mode_t entry_published_mode(mode_t mode)
+{
+    return S_ISDIR(mode) ? mode & ~(mode_t)S_ISGID : mode;
+}
+
 bool key_is_file(const Mvccpb__KeyValue *kv)
 {
     return kv && kv->key.len && (!slice_ends_with_slash(slice_of_field(kv->key)) || value_size_of(kv));

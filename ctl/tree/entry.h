@@ -27,6 +27,8 @@ struct entry {
 
 /* Returns the mode of a file or directory that has no stored attributes. */
 mode_t entry_default_mode(bool is_dir);
+/* Returns the part of a mode that publications set and sign. The setgid bit of a directory belongs to the users of the mounts. */
+mode_t entry_published_mode(mode_t mode);
 /* A key that ends with '/' is a directory's marker, and is a file only if it has a value. */
 bool key_is_file(const Mvccpb__KeyValue *kv);
 

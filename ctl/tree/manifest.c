@@ -259,7 +259,7 @@ static mode_t stored_mode(struct planner *p, struct slice key, const Mvccpb__Key
     arena_reset(&p->scratch);
     attributes_key(is_dir, key, &p->key);
     entry_set_attributes(&e, is_dir, key_set_find(&p->attributes, buf_slice(&p->key)), &p->scratch);
-    return e.mode;
+    return entry_published_mode(e.mode);
 }
 
 static void plan_dir(struct planner *p, struct slice prefix)

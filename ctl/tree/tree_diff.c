@@ -90,15 +90,20 @@ static void diff_attributes(struct diff_builder *m, struct entry old, mode_t mod
     add_target(m->d, &w);
 }
 
+static mode_t target_mode(const struct entry *old, mode_t published)
+{
+    return published | (old->mode & ~entry_published_mode(old->mode));
+}
+
 /* The entry of a file %empty also stands for its directory, which has the same key. */
 static void diff_directory_mode(struct diff_builder *m, const struct entry *e)
 {
     struct entry old = find_entry(m, e->key, true);
+    mode_t mode = target_mode(&old, e->directory_mode);
 
-    diff_attributes(m, old, e->directory_mode, true);
-    if (old.mode != e->directory_mode)
-        summary_add(&m->d->summary,
-                    (struct summary_line){e->key, key_set_has_prefix(m->current, e->key) ? old.mode : 0, e->directory_mode, false});
+    diff_attributes(m, old, mode, true);
+    if (old.mode != mode)
+        summary_add(&m->d->summary, (struct summary_line){e->key, key_set_has_prefix(m->current, e->key) ? old.mode : 0, mode, false});
 }
 
 /* A directory gets a marker if it has one already, is empty, or has a mode other than the default. */
@@ -106,21 +111,22 @@ static void diff_entry(struct diff_builder *m, const struct entry *e, bool is_em
 {
     bool is_dir = e->kind == ENTRY_DIR;
     struct entry old = find_entry(m, e->key, is_dir);
+    mode_t mode = target_mode(&old, e->mode);
     bool is_written = !old.kv || !entry_has_same_value(&old, e), existed;
     bool removes_file = is_dir && old.kv && is_written; /* %empty, which is the marker's value */
 
-    if (is_dir && !old.kv && !is_empty && e->mode == entry_default_mode(true))
+    if (is_dir && !old.kv && !is_empty && mode == entry_default_mode(true))
         return;
     add_target(m->d, &(struct target_key){.key = e->key, .value = e->value, .is_written = is_written});
-    diff_attributes(m, old, e->mode, is_written);
+    diff_attributes(m, old, mode, is_written);
     if (e->directory_mode)
         diff_directory_mode(m, e);
     if (removes_file)
         summary_add(&m->d->summary, (struct summary_line){.key = e->key, .old_mode = S_IFREG});
     /* A directory without a marker exists if it has entries. Its first marker is then a change of mode, unless it becomes empty. */
-    existed = is_dir && !old.kv ? old.mode != e->mode && key_set_has_prefix(m->current, e->key) : old.kv != NULL;
-    if ((is_written && !removes_file) || old.mode != e->mode)
-        summary_add(&m->d->summary, (struct summary_line){e->key, existed ? old.mode : 0, e->mode, is_written && !is_dir});
+    existed = is_dir && !old.kv ? old.mode != mode && key_set_has_prefix(m->current, e->key) : old.kv != NULL;
+    if ((is_written && !removes_file) || old.mode != mode)
+        summary_add(&m->d->summary, (struct summary_line){e->key, existed ? old.mode : 0, mode, is_written && !is_dir});
 }
 
 /* ---- order ---- */

@@ -208,7 +208,7 @@ static bool differs(struct listing *then, const struct listing *now, struct slic
     struct entry a = entry_of_key(&then->keys, key, is_dir, &then->keys.arena),
                  b = entry_of_key(&now->keys, key, is_dir, &then->keys.arena);
 
-    if (a.mode != b.mode)
+    if (entry_published_mode(a.mode) != entry_published_mode(b.mode))
         return true;
     if (is_dir)
         return key_set_has_prefix(&then->keys, key) != key_set_has_prefix(&now->keys, key);
