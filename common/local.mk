@@ -4,6 +4,7 @@ common_libs = libcommon.a
 libcommon_a_SOURCES = \
 	common/armor.c common/armor.h \
 	common/array.h \
+	common/backup_mount.h \
 	common/base64.c common/base64.h \
 	common/buf.c common/buf.h \
 	common/cleanup.h \

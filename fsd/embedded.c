@@ -39,30 +39,34 @@ static enum status make_dirs(char *path, struct error *ret_error)
     }
 }
 
-/* $RAFTFS_RAFTD; else beside ourselves, as installed and as built; else wherever PATH finds it. */
-static void find_raftd(char *ret_path, size_t cap)
+void embedded_find_program(const char *name, const char *module, char *ret_path, size_t cap)
 {
-    const char *set = getenv("RAFTFS_RAFTD");
     char self[PATH_MAX] = "";
     ssize_t n = readlink("/proc/self/exe", self, sizeof self - 1);
     char *dir;
 
-    if (set) {
-        snprintf(ret_path, cap, "%s", set);
-        return;
-    }
     self[n > 0 ? n : 0] = 0;
     dir = dirname(self);
-    snprintf(ret_path, cap, "%s/raftd", dir);
+    snprintf(ret_path, cap, "%s/%s", dir, name);
     if (access(ret_path, X_OK) == 0 && !strstr(ret_path, "/fsd/"))
         return;
-    snprintf(ret_path, cap, "%s/../raftd/raftd", dir);
+    snprintf(ret_path, cap, "%s/../%s/%s", dir, module, name);
     if (access(ret_path, X_OK) != 0)
-        snprintf(ret_path, cap, "raftd");
+        snprintf(ret_path, cap, "%s", name);
+}
+
+void embedded_find_raftd(char *ret_path, size_t cap)
+{
+    const char *set = getenv("RAFTFS_RAFTD");
+
+    if (set)
+        snprintf(ret_path, cap, "%s", set);
+    else
+        embedded_find_program("raftd", "raftd", ret_path, cap);
 }
 
 /* What the environment says of some other store is not meant for this one, nor is whoever waits for the mount. */
-static void forget_settings(void)
+void embedded_forget_settings(void)
 {
     char **to = environ;
 
@@ -78,7 +82,7 @@ static void run_raftd(const char *program, const struct private_store *s)
     int fd;
 
     snprintf(cluster, sizeof cluster, PRIVATE_STORE_NAME "=%s", s->peer_url);
-    forget_settings();
+    embedded_forget_settings();
     setsid();
     fd = open("/dev/null", O_RDWR);
     if (fd >= 0) {
@@ -106,7 +110,7 @@ static enum status await_store(const struct private_store *s, int64_t wait_ns, s
     bool has_exited = false, is_logged = false;
     pid_t pid = 0, listener;
 
-    find_raftd(program, sizeof program);
+    embedded_find_raftd(program, sizeof program);
     while (!private_store_is_listening(s, &listener)) {
         int64_t waited_ns = clock_monotonic_ns() - begin_ns;
         if (!pid && !private_store_is_locked(s)) {

@@ -15,4 +15,11 @@
  */
 enum status embedded_start(int64_t wait_ns, struct url *ret_url, struct error *ret_error) MUST_CHECK;
 
+/* Finds a program beside raftfs, or in its module's folder of a build tree. Otherwise the result is its name, for a search in PATH. */
+void embedded_find_program(const char *name, const char *module, char *ret_path, size_t cap);
+/* Prefers RAFTFS_RAFTD. */
+void embedded_find_raftd(char *ret_path, size_t cap);
+/* Removes raftd's options and systemd's socket from this process's environment. */
+void embedded_forget_settings(void);
+
 #endif

@@ -160,6 +160,7 @@ libfsd_a_SOURCES = \
 	fsd/fuse/saved_call.h \
 	fsd/fuse/view_guard.c fsd/fuse/view_guard.h \
 	fsd/contact.c fsd/contact.h \
+	fsd/backup_store.c fsd/backup_store.h \
 	fsd/embedded.c fsd/embedded.h \
 	fsd/guard.c fsd/guard.h \
 	fsd/mount_unit.c fsd/mount_unit.h \

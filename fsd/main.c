@@ -11,6 +11,7 @@
 
 #include "common/escape.h"
 #include "common/log.h"
+#include "fsd/backup_store.h"
 #include "fsd/embedded.h"
 #include "fsd/mount.h"
 #include "fsd/mount_unit.h"
@@ -59,6 +60,12 @@ static enum status use_private_store(struct mount_conf *conf, struct error *ret_
     fprintf(stderr, "raftfs: no endpoint was given; using the private store at unix://%s\n", buf_text(&shown));
     buf_fini(&shown);
     return ST_OK;
+}
+
+static enum status use_backup(struct mount_conf *conf, int *ret_keeper_fd, struct error *ret_error)
+{
+    conf->endpoint_count = 1;
+    return backup_store_start(conf->source, &conf->endpoints[0], ret_keeper_fd, ret_error);
 }
 
 /* The mount of raftctl init and join needs no option, so the same unit works with release 0.3.0. */
@@ -113,7 +120,7 @@ int main(int argc, char **argv)
     static struct mount_conf conf;
     struct error error = {0};
     char unit[MOUNT_UNIT_NAME_BYTES];
-    int ready_fd = -1;
+    int ready_fd = -1, keeper_fd = -1;
     enum status st = mount_parse(&conf, argc, argv, &error);
 
     if (st == ST_OK && conf.help) {
@@ -138,7 +145,7 @@ int main(int argc, char **argv)
     if (st == ST_OK && conf.wait_ns && (systemd_is_listening() || mount_unit_find(unit))) /* the boot continues while this mount waits */
         mountpoint_protect(conf.dir);
     if (st == ST_OK)
-        st = use_machine_endpoints(&conf, &error);
+        st = conf.is_backup ? use_backup(&conf, &keeper_fd, &error) : use_machine_endpoints(&conf, &error);
     if (st == ST_OK && !conf.endpoint_count)
         st = use_private_store(&conf, &error);
     if (st == ST_OK)
@@ -150,5 +157,7 @@ int main(int argc, char **argv)
     }
     if (st == ST_OK)
         st = mount_run(&conf, ready_fd, &error);
+    if (keeper_fd >= 0)
+        backup_store_stop(keeper_fd);
     return report(st, &error);
 }

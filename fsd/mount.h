@@ -19,6 +19,7 @@ struct mount_conf {
     bool follows_members; /* the endpoints are those of fskeys/machine_endpoints.h */
     struct identity_conf identity;
     const char *source;      /* as it was given; NULL or "none": embedded */
+    bool is_backup;          /* source is the path of a backup */
     const char *keep;        /* a directory for the last tree; NULL: none is kept */
     int64_t wait_ns;         /* for the store, before the mount is refused */
     const char *dir;

@@ -3,8 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -463,6 +465,30 @@ static enum status parse_endpoints(struct mount_conf *c, struct error *ret_error
     return st;
 }
 
+/* An endpoint that has a slash also has a colon, after its scheme. */
+static bool names_backup(const char *source)
+{
+    struct stat s;
+
+    if (strchr(source, '/') && !strchr(source, ':'))
+        return true;
+    return stat(source, &s) == 0 && S_ISREG(s.st_mode);
+}
+
+/* The backup's users do not apply, so nothing would keep other local users from its secrets. */
+static enum status take_backup(struct mount_conf *c, struct error *ret_error)
+{
+    static const char *const refused[] = {"allow_other", "keep", "inotify", "follow_members"};
+
+    for (size_t i = 0; i < COUNT_OF(refused); i++)
+        if (mount_has_option(c, refused[i]))
+            return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the mount of a backup is private and never changes; remove -o %s", c->source,
+                             refused[i]);
+    c->is_backup = true;
+    c->fs.read_only |= !mount_has_option(c, "remount"); /* the running mount refuses rw */
+    return ST_OK;
+}
+
 enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct error *ret_error)
 {
     enum status st = ST_OK;
@@ -508,7 +534,7 @@ enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct erro
         return ST_OK;
     if (!c->source[strspn(c->source, ", ")])
         return error_set(ret_error, ST_BAD_ARGUMENT, "SOURCE is empty: give the endpoints of a store, or none for your private store");
-    return parse_endpoints(c, ret_error);
+    return names_backup(c->source) ? take_backup(c, ret_error) : parse_endpoints(c, ret_error);
 }
 
 void mount_print_help(void)
@@ -517,6 +543,7 @@ void mount_print_help(void)
            "Mount the keys of raftd or etcd as files on DIR.\n\n"
            "SOURCE is a comma-separated list of endpoints: http://HOST:PORT, https://HOST:PORT, unix:///PATH or unixs:///PATH.\n"
            "If SOURCE is omitted or is \"none\", raftfs mounts your private store, and starts it if necessary.\n"
+           "If SOURCE is the path of a backup, raftfs mounts that read-only, for you alone.\n"
            "TIME is a number of seconds, or a duration such as 500ms, 5m or 7d.\n\n"
            "General:\n"
            "  -f                           Stay in the foreground, and log to standard error.\n"

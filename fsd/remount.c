@@ -12,6 +12,7 @@
 #include "common/cleanup.h"
 
 #define OPTION_BYTES 8000
+#define BACKUP_OPTION "backup" /* no option of the command line; the mount of a backup reports it */
 
 /* After an upgrade the two processes are of different releases, so these numbers keep their meaning. */
 #define IOCTL_TYPE 0xE7
@@ -29,6 +30,7 @@ static bool has_option(const struct fs *fs, struct slice option)
     CLEANUP(buf_fini) struct buf list = {0};
     bool is_found = fs->options.read_only && slice_is(option, "ro");
 
+    is_found |= running->is_backup && slice_is(option, BACKUP_OPTION);
     mount_list_fixed_options(running, &list);
     for (struct slice rest = buf_slice(&list); rest.len && !is_found;)
         is_found = slice_equal(slice_cut_at(&rest, 0), option);
@@ -99,6 +101,8 @@ static enum status change_flags(const struct mount_conf *c, int fd, struct error
         return error_set(ret_error, ST_IO, "%s: cannot remount a raftfs that is older than 0.8.0; unmount it and mount it again", c->dir);
     if (check_fixed_options(c, fd, ret_error) != ST_OK)
         return ST_BAD_ARGUMENT;
+    if (!c->fs.read_only && query_option(fd, BACKUP_OPTION) == 1)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the mount of a backup is always read-only; copy the files that you need", c->dir);
     /* The kernel lists such a mount as rw, so mount(8) may pass rw although the user has not asked for it. */
     if (has_inotify && query_option(fd, "ro") != c->fs.read_only)
         return refuse(c, c->fs.read_only ? "ro on a mount with inotify" : "rw on a mount with ro and inotify", ret_error);

@@ -11,29 +11,34 @@
 #include "common/cleanup.h"
 #include "net/socket/unix_probe.h"
 
+void private_store_init(struct private_store *s, const char *home)
+{
+    snprintf(s->home, sizeof s->home, "%s", home);
+    snprintf(s->data_dir, sizeof s->data_dir, "%s/data", home);
+    snprintf(s->log, sizeof s->log, "%s/raftd.log", home);
+    snprintf(s->client_url, sizeof s->client_url, "unix://%s/client.sock", home);
+    snprintf(s->peer_url, sizeof s->peer_url, "unix://%s/peer.sock", home);
+}
+
 enum status private_store_locate(struct private_store *ret_store, struct error *ret_error)
 {
     const char *xdg = getenv("XDG_DATA_HOME"), *home = getenv("HOME");
-    struct private_store s;
+    char path[PRIVATE_STORE_HOME_BYTES];
     int n;
 
     if (xdg && *xdg == '/')
-        n = snprintf(s.home, sizeof s.home, "%s/raftfs", xdg);
+        n = snprintf(path, sizeof path, "%s/raftfs", xdg);
     else if (geteuid() == 0)
-        n = snprintf(s.home, sizeof s.home, "/var/lib/raftfs");
+        n = snprintf(path, sizeof path, "/var/lib/raftfs");
     else if (home && *home == '/')
-        n = snprintf(s.home, sizeof s.home, "%s/.local/share/raftfs", home);
+        n = snprintf(path, sizeof path, "%s/.local/share/raftfs", home);
     else
         return error_set(ret_error, ST_BAD_ARGUMENT, "no directory for the private store: set XDG_DATA_HOME or HOME to an absolute path");
-    if (n < 0 || (size_t)n >= sizeof s.home)
+    if (n < 0 || (size_t)n >= sizeof path)
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "%s...: the path is too long for a Unix socket (%d bytes, at most %zu); set a shorter XDG_DATA_HOME", s.home, n,
-                         sizeof s.home - 1);
-    snprintf(s.data_dir, sizeof s.data_dir, "%s/data", s.home);
-    snprintf(s.log, sizeof s.log, "%s/raftd.log", s.home);
-    snprintf(s.client_url, sizeof s.client_url, "unix://%s/client.sock", s.home);
-    snprintf(s.peer_url, sizeof s.peer_url, "unix://%s/peer.sock", s.home);
-    *ret_store = s;
+                         "%s...: the path is too long for a Unix socket (%d bytes, at most %zu); set a shorter XDG_DATA_HOME", path, n,
+                         sizeof path - 1);
+    private_store_init(ret_store, path);
     return ST_OK;
 }
 

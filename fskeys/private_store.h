@@ -21,6 +21,8 @@ struct private_store {
     char client_url[PRIVATE_STORE_PATH_BYTES], peer_url[PRIVATE_STORE_PATH_BYTES];
 };
 
+/* Computes the paths below `home`, which must fit into the field of that name. */
+void private_store_init(struct private_store *s, const char *home);
 /* Computes the paths from the environment. The store need not exist. */
 enum status private_store_locate(struct private_store *ret_store, struct error *ret_error) MUST_CHECK;
 /* Returns whether its data directory exists. */

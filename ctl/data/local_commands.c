@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/backup_mount.h"
 #include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/mem.h"
@@ -78,8 +79,11 @@ static enum status parse_member(struct conf *conf, int argc, char **argv, struct
 
 static enum status restore_member(const struct restore_conf *a, struct conf *conf, int argc, char **argv, struct error *ret_error)
 {
-    const struct restore_options options = {
-        .path = a->words[0], .conf = conf, .bump_revision = a->bump_revision, .skip_hash_check = a->skip_hash_check};
+    const struct restore_options options = {.path = a->words[0],
+                                            .conf = conf,
+                                            .bump_revision = a->bump_revision,
+                                            .skip_hash_check = a->skip_hash_check,
+                                            .omits_users = backup_mount_is_caller()};
     CLEANUP(buf_fini) struct buf shown = {0};
 
     RETURN_IF_ERROR(parse_member(conf, argc, argv, ret_error));

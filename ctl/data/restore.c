@@ -121,7 +121,8 @@ static void encode_state(const struct restore_options *options, const struct bac
     members.compacted = options->bump_revision ? c->revision + options->bump_revision + 1 : c->members.compacted;
     members_encode(&members, out);
     leases_copy_summary(c->state, out);
-    auth_encode(&c->auth, out);
+    if (!options->omits_users)
+        auth_encode(&c->auth, out);
 }
 
 static enum status finish(const struct restore_options *options, struct mvcc_import *import, const struct backup_info *c,

@@ -14,6 +14,7 @@ struct restore_options {
     /* Added to the backup's revision. If it is not 0, all earlier revisions are marked as compacted. */
     int64_t bump_revision;
     bool skip_hash_check; /* accept an etcd snapshot whose SHA-256 is missing or wrong */
+    bool omits_users;     /* and so turns authentication off */
     uint64_t random_seed; /* of the member's incarnation; 0: from the system */
 };
 

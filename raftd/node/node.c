@@ -238,7 +238,7 @@ static int64_t tick_with_state(struct node *n, bool is_heartbeat)
 {
     int64_t next_ns;
 
-    if (!node_has_caught_up(n))
+    if (!node_has_caught_up(n) || n->options.is_frozen)
         return INT64_MAX;
     if (is_heartbeat)
         lessor_on_tick(n);

@@ -125,6 +125,7 @@ struct node_options {
     int64_t now_ns;                  /* monotonic */
     enum node_catch_up catch_up;
     bool force_new_cluster;          /* go on as the only member, with what is known to be committed */
+    bool is_frozen;                  /* change no key without a request (common/backup_mount.h) */
     uint64_t memory_bytes;           /* --memory-bytes, which this member publishes; 0: unknown */
     uint64_t command_memory_bytes;   /* tests only: the memory budget of its commands; 0: by the smallest voter */
     uint64_t index_bytes_max;        /* tests only: the index limit; 0: by the smallest voter */

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/backup_mount.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/limits.h"
@@ -460,7 +461,8 @@ static struct node_options node_options_of(struct node_owner *o)
         .now_ns = loop_now_ns(o->loop),
         .force_new_cluster = f->force_new_cluster,
         .quota_bytes = quota_of(f),
-        .compacts_under_pressure = true,
+        .is_frozen = backup_mount_is_caller(),
+        .compacts_under_pressure = !backup_mount_is_caller(),
         .retention = o->conf->retention,
         .corrupt_check_ns = f->corrupt_check_ns,
         .token_ttl_ns = f->auth_token_ttl * NS_PER_S,

@@ -237,7 +237,9 @@ int64_t node_lease_clock(const struct node *n)
 
 void node_update_lease_clock(struct node *n)
 {
-    lease_clock_update(&n->lease_clock, sample_clocks(n), advance_can_renew_leases(n) || PLANTED(lease_counts_outage));
+    bool counts = advance_can_renew_leases(n) || PLANTED(lease_counts_outage);
+
+    lease_clock_update(&n->lease_clock, sample_clocks(n), counts && !n->options.is_frozen);
 }
 
 enum status node_decode_state(struct node *n, struct slice metadata)
