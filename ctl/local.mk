@@ -40,6 +40,7 @@ libctl_a_SOURCES = \
 	ctl/tree/listing_delta.c ctl/tree/listing_delta.h \
 	ctl/tree/manifest.c ctl/tree/manifest.h \
 	ctl/tree/signature.c ctl/tree/signature.h \
+	ctl/tree/moment.c ctl/tree/moment.h \
 	ctl/tree/path.c ctl/tree/path.h \
 	ctl/tree/path_history.c ctl/tree/path_history.h \
 	ctl/tree/summary.c ctl/tree/summary.h \
@@ -90,6 +91,7 @@ libctl_a_SOURCES = \
 	ctl/config/delete_guard.c ctl/config/delete_guard.h \
 	ctl/config/source.c ctl/config/source.h \
 	ctl/config/diff.c \
+	ctl/config/last_change.c ctl/config/last_change.h \
 	ctl/config/last_save.c ctl/config/last_save.h \
 	ctl/config/log.c \
 	ctl/config/pending_state.c ctl/config/pending_state.h \
@@ -97,6 +99,7 @@ libctl_a_SOURCES = \
 	ctl/config/publish_checks.c ctl/config/publish_checks.h \
 	ctl/config/revert.c ctl/config/revert.h \
 	ctl/config/revert_checks.c ctl/config/revert_checks.h \
+	ctl/config/revision_at.c ctl/config/revision_at.h \
 	ctl/config/undo_edits.c ctl/config/undo_edits.h \
 	ctl/config/undo_command.c \
 	ctl/config/rollback.c ctl/config/rollback.h \

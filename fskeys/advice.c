@@ -66,6 +66,16 @@ bool advice_for_status(struct advice *a, enum status st)
     return false;
 }
 
+/* Unlike a role's permission for a prefix, that command covers the directory's reserved keys too. */
+static void append_user_grant(struct slice user, enum advice_permission permission, struct slice key, struct buf *out)
+{
+    buf_append_text(out, "an administrator can run raftctl user grant ");
+    buf_append_text(out, permission == ADVICE_READ ? "" : "--read-write ");
+    escape_shell_word(user.len ? user : slice_of_text("USER"), out);
+    buf_append_byte(out, ' ');
+    escape_shell_word(key, out);
+}
+
 void advice_for_denial(struct advice *a, struct slice user, enum advice_permission permission, struct slice key)
 {
     const char *name = permission == ADVICE_READ ? "read" : "readwrite";
@@ -82,8 +92,13 @@ void advice_for_denial(struct advice *a, struct slice user, enum advice_permissi
     buf_printf(&a->cause, " needs %s permission on %s ", name, is_prefix ? "the keys with prefix" : "key");
     escape_shell_word(slice_of(key.data, is_cut ? KEY_SHOWN_BYTES : key.len), &a->cause);
     buf_append_text(&a->cause, is_cut ? "..." : "");
-    if (key.len && key.data[0] == '/' && is_prefix)
-        buf_append_text(&a->remedy, "give the user that directory with raftctl user add, or ");
+    if (key.len && key.data[0] == '/' && !is_cut) {
+        buf_append_text(&a->remedy, is_prefix ? "" : "if it is a directory, ");
+        append_user_grant(user, permission, key, &a->remedy);
+        if (is_prefix)
+            return;
+        buf_append_text(&a->remedy, " ; for one file, ");
+    }
     buf_printf(&a->remedy, "grant it to one of the user's roles: etcdctl role grant-permission ROLE %s %s", name,
                is_prefix ? "--prefix " : "");
     escape_shell_word(is_cut ? slice_of_text("KEY") : key, &a->remedy);

@@ -4,14 +4,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/cleanup.h"
 #include "common/decimal.h"
 #include "ctl/config/commands.h"
+#include "ctl/config/revision_at.h"
 #include "ctl/config/source.h"
 #include "ctl/config/text_diff.h"
 #include "ctl/tree/listing.h"
 #include "ctl/tree/path.h"
+#include "ctl/tree/path_history.h"
 #include "ctl/tree/signature.h"
 #include "ctl/tree/summary.h"
 #include "ctl/tree/tree.h"
@@ -34,8 +37,9 @@ static const struct option_row rows[] = {
 
 /* One side of the comparison. */
 struct side {
-    const char *dir; /* NULL: a revision */
-    int64_t rev;     /* 0: the current one */
+    const char *dir;  /* NULL: a revision */
+    const char *time; /* that stands for the revision, or NULL */
+    int64_t rev;      /* 0: the current one */
     struct listing listing;
     struct tree files;
 };
@@ -68,11 +72,22 @@ static bool is_number(const char *word)
     return *word && !word[strspn(word, "0123456789")];
 }
 
+static bool is_time(const char *word)
+{
+    struct stat s;
+
+    return revision_at_accepts(word) && !(stat(word, &s) == 0 && S_ISDIR(s.st_mode));
+}
+
 /* `word` is NULL for the current revision. */
 static enum status parse_side(const char *word, struct side *s, struct error *ret_error)
 {
     uint64_t rev;
 
+    if (word && is_time(word)) {
+        s->time = word;
+        return ST_OK;
+    }
     if (!word || !is_number(word)) {
         s->dir = word;
         return ST_OK;
@@ -115,6 +130,8 @@ static enum status read_side(struct comparison *c, struct side *s, struct client
     tree_init(&s->files, buf_slice(&c->prefix));
     if (s->dir)
         return source_read(&c->source, s->dir, &s->files, ret_error);
+    if (s->time)
+        RETURN_IF_ERROR(revision_at_find(client, buf_slice(c->old.dir || c->new.dir ? &c->prefix : &c->key), s->time, &s->rev, ret_error));
     st = read_keys(c, s, client, ret_error);
     s->rev = s->listing.keys.rev;
     if (st == ST_COMPACTED)
@@ -185,7 +202,7 @@ static enum status parse_words(const char *const *words, struct comparison *c, s
     const char *old = words[0], *new = words[1], *path = words[2];
 
     if (!path) {
-        old = is_number(words[0]) ? words[0] : NULL;
+        old = is_number(words[0]) || is_time(words[0]) ? words[0] : NULL;
         new = old ? NULL : words[0];
         path = words[1];
     }
@@ -223,6 +240,8 @@ static enum status run_diff(struct command_call *call, struct error *ret_error)
     client->scope = buf_slice(&c.prefix);
     RETURN_IF_ERROR(read_side(&c, &c.old, client, ret_error));
     RETURN_IF_ERROR(read_side(&c, &c.new, client, ret_error));
+    if (!c.old.dir && !c.new.dir && !c.old.listing.keys.count && !c.new.listing.keys.count)
+        RETURN_IF_ERROR(path_check_not_denied(client, buf_slice(&c.key), ret_error));
     return tree_compare(&c.old.files, &c.new.files, print_change, &c);
 }
 
@@ -230,7 +249,8 @@ const struct command diff_command = {
     .name = "diff",
     .arguments = "[OLD] NEW PATH",
     .summary = "Compare a local directory or a revision with another revision.",
-    .details = "OLD and NEW are revisions or local directories. If only one is given, the other is the current revision.",
+    .details = "OLD and NEW are revisions, times such as 14:30, ages such as 15m, or local directories. If only one is given, the\n"
+               "other is the current revision.",
     .example = "raftctl diff ./app /app",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct diff_conf),

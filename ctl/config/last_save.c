@@ -3,7 +3,6 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "common/cleanup.h"
 #include "common/clock.h"
@@ -12,6 +11,7 @@
 #include "ctl/client/history.h"
 #include "ctl/tree/file_tree.h"
 #include "ctl/tree/links.h"
+#include "ctl/tree/moment.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "fskeys/author.h"
@@ -19,12 +19,10 @@
 #include "proto/attributes.h"
 
 #define TIMEOUT_NS (2 * NS_PER_S)
-#define GAP_NS (2 * NS_PER_S)        /* between two changes of one save */
 #define BLANK_GAP_NS (10 * NS_PER_S) /* while the file is missing or empty; a failover can interrupt a save for several seconds */
 #define SAVE_NS_MAX (60 * NS_PER_S)  /* a file that changes for longer is a log, or a program rewrites it periodically */
 #define WINDOW_REVS 10000            /* how much of the history before the last change is read */
 #define TARGET_BYTES_SHOWN 200
-#define ADVICE_BYTES_MAX 900 /* with the path once more; struct error would cut the commands of a longer text */
 
 struct change {
     int64_t rev, time_ns;
@@ -55,6 +53,14 @@ static void search_fini(struct search *s)
 
 /* ---- reading the changes ---- */
 
+void last_save_append_author(const Mvccpb__KeyValue *kv, struct buf *out)
+{
+    if (kv->author)
+        author_append(out, kv->author);
+    else if (kv->rollback_author)
+        buf_append_text(out, "an automatic rollback");
+}
+
 static void add_change(struct search *s, const Mvccpb__KeyValue *kv)
 {
     bool is_attributes = !slice_equal(key_of(kv), s->key);
@@ -66,10 +72,7 @@ static void add_change(struct search *s, const Mvccpb__KeyValue *kv)
         return;
     s->last = change;
     buf_clear(&s->author);
-    if (kv->author)
-        author_append(&s->author, kv->author);
-    else if (kv->rollback_author)
-        buf_append_text(&s->author, "an automatic rollback");
+    last_save_append_author(kv, &s->author);
 }
 
 static void on_event(void *arg, const Mvccpb__Event *e)
@@ -260,7 +263,7 @@ static bool is_same_save(const struct search *s, const struct change *earlier, c
         return true;
     if (note_history_has(&s->notes, earlier->rev) || note_history_has(&s->notes, later->rev))
         return false;
-    return later->time_ns - earlier->time_ns <= (earlier->is_blank ? BLANK_GAP_NS : GAP_NS);
+    return later->time_ns - earlier->time_ns <= (earlier->is_blank ? BLANK_GAP_NS : LAST_SAVE_GAP_NS);
 }
 
 /* Returns whether the state before the save is known. *ret_kv is NULL if the file did not exist then. */
@@ -292,15 +295,21 @@ static bool find_before(struct search *s, int64_t *ret_rev, const Mvccpb__KeyVal
 
 /* ---- the advice ---- */
 
-/* The format is that of raftctl log. */
 static void append_time(const char *lead, int64_t time_ns, struct buf *out)
 {
-    time_t seconds = (time_t)(time_ns / NS_PER_S);
-    struct tm tm;
-    char text[40];
+    if (time_ns)
+        buf_printf(out, "%s%s", lead, moment_format(time_ns).text);
+}
 
-    if (time_ns && localtime_r(&seconds, &tm) && strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S%z", &tm))
-        buf_printf(out, "%s%s", lead, text);
+static void append_preview(int64_t current_rev, int64_t rev, const char *path, struct buf *out)
+{
+    buf_printf(out, ". Preview it with raftctl diff %" PRId64 " %" PRId64 " %s ; ", current_rev, rev, path);
+}
+
+void last_save_append_commands(int64_t current_rev, int64_t rev, const char *path, struct buf *out)
+{
+    append_preview(current_rev, rev, path, out);
+    buf_printf(out, "to restore it, run raftctl revert --to %" PRId64 " %s", rev, path);
 }
 
 static const char *noun_of(const struct search *s)
@@ -342,14 +351,12 @@ static void append_commands(struct search *s, const char *path, struct buf *out)
     if (kv) {
         buf_printf(out, ": %" PRIu64 " byte%s", value_size_of(kv), value_size_of(kv) == 1 ? "" : "s");
         append_time(", saved at ", kv->mod_time, out);
-    } else {
-        buf_printf(out, ", in which the %s did not exist", noun_of(s));
+        last_save_append_commands(s->view.rev, rev, path, out);
+        return;
     }
-    buf_printf(out, ". Preview it with raftctl diff %" PRId64 " %" PRId64 " %s ; ", s->view.rev, rev, path);
-    if (kv)
-        buf_printf(out, "to restore it, run raftctl revert --to %" PRId64 " %s", rev, path);
-    else
-        buf_printf(out, "to remove the %s, run raftctl revert --to %" PRId64 " %s --force", noun_of(s), rev, path);
+    buf_printf(out, ", in which the %s did not exist", noun_of(s));
+    append_preview(s->view.rev, rev, path, out);
+    buf_printf(out, "to remove the %s, run raftctl revert --to %" PRId64 " %s --force", noun_of(s), rev, path);
 }
 
 static bool advise(struct search *s, struct buf *out)
@@ -364,7 +371,7 @@ static bool advise(struct search *s, struct buf *out)
     append_links(s, given_key, &text);
     append_last_change(s, &text);
     append_commands(s, buf_text(&path), &commands);
-    if (buf_len(&commands) && buf_len(&text) + buf_len(&commands) + buf_len(&path) <= ADVICE_BYTES_MAX) {
+    if (buf_len(&commands) && buf_len(&text) + buf_len(&commands) + buf_len(&path) <= LAST_SAVE_ADVICE_BYTES_MAX) {
         buf_append_slice(&text, buf_slice(&commands));
     } else {
         buf_append_text(&text, "; ");

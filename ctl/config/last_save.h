@@ -10,7 +10,12 @@
 #ifndef CTL_CONFIG_LAST_SAVE_H
 #define CTL_CONFIG_LAST_SAVE_H
 
+#include "common/clock.h"
 #include "ctl/client/client.h"
+#include "proto/kv.pb-c.h"
+
+#define LAST_SAVE_GAP_NS (2 * NS_PER_S) /* between two changes of one save */
+#define LAST_SAVE_ADVICE_BYTES_MAX 900  /* with the path once more; struct error would cut the commands of a longer text */
 
 /* Returns how long advice may wait for the store: 2 seconds, unless the user has given a timeout. */
 int64_t last_save_timeout_ns(const struct client_conf *conf);
@@ -24,6 +29,10 @@ bool last_save_advise(struct client *c, struct slice key, struct buf *out);
  * returns true. Blocks for at most last_save_timeout_ns.
  */
 bool last_save_find_target(struct client *c, struct slice key, int64_t rev, struct buf *out);
+/* Appends who has written or deleted a key, if that is known. */
+void last_save_append_author(const Mvccpb__KeyValue *kv, struct buf *out);
+/* Appends the commands that preview and restore the revision `rev`. `path` is a word of a command. */
+void last_save_append_commands(int64_t current_rev, int64_t rev, const char *path, struct buf *out);
 /* Appends advice that needs no store. `path` is a word of a command. */
 void last_save_advise_generally(const char *path, struct buf *out);
 

@@ -7,19 +7,21 @@
 #include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/array.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
+#include "common/decimal.h"
 #include "common/escape.h"
 #include "common/mem.h"
 #include "ctl/client/key_set.h"
 #include "ctl/client/table.h"
+#include "ctl/config/revision_at.h"
 #include "ctl/config/rollback_history.h"
 #include "ctl/rollout/records/record_store.h"
 #include "ctl/rollout/records/record_text.h"
+#include "ctl/tree/moment.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/path_history.h"
@@ -30,12 +32,15 @@
 struct log_conf {
     struct client_conf client;
     const char *words[1]; /* PATH */
+    const char *since;    /* NULL: the whole history */
     int64_t limit;
     bool is_json;
 };
 
 static const struct option_row rows[] = {
     {"limit", OPTION_NUMBER, offsetof(struct log_conf, limit), "0", 0, INT64_MAX, "Print only the newest N changes; 0 prints all."},
+    {"since", OPTION_TEXT, offsetof(struct log_conf, since), NULL, 0, 0,
+     "WHEN\tPrint only the changes after a revision, or since a time such as 14:30, or an age such as 15m."},
     {"json", OPTION_BOOL, offsetof(struct log_conf, is_json), "false", 0, 0, "Print JSON, with the whole messages and commit IDs."},
     {"n", OPTION_REFUSED, 0, NULL, 0, 0, "use --limit N to print only the newest N changes"},
 };
@@ -147,16 +152,11 @@ static void append_note(struct note n, struct buf *out)
 static void print_entry(const struct entry *e, struct note note)
 {
     CLEANUP(buf_fini) struct buf path = {0};
-    time_t seconds = (time_t)(e->time_ns / NS_PER_S);
-    struct tm tm;
-    char when[40] = "-";
 
-    if (e->time_ns && localtime_r(&seconds, &tm))
-        strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%S%z", &tm);
     key_to_path(e->key, &path);
     append_note(note, &path);
-    printf("%" PRId64 "  %s  %s%.*s  %-6s  %s\n", e->rev, when, note.rollback_of ? ROLLBACK_FOR : "", (int)e->author.len,
-           (const char *)e->author.data, e->what, buf_text(&path));
+    printf("%" PRId64 "  %s  %s%.*s  %-6s  %s\n", e->rev, moment_format(e->time_ns).text, note.rollback_of ? ROLLBACK_FOR : "",
+           (int)e->author.len, (const char *)e->author.data, e->what, buf_text(&path));
 }
 
 static const struct table_column json_columns[] = {{.field = "revision"}, {.field = "time"}, {.field = "author"},  {.field = "rollback"},
@@ -301,12 +301,18 @@ static enum status mention_records(struct client *c, const char *path, bool is_l
     return st;
 }
 
-static enum status read_entries(struct client *c, struct slice key, struct entries *e, struct error *ret_error)
+static enum status read_entries(struct client *c, struct slice key, int64_t after_rev, struct entries *e, struct error *ret_error)
 {
-    struct path_query p = {.key = key, .first_rev = 1, .change_fn = on_change, .stamp_fn = on_stamp, .arg = e};
+    struct path_query p = {.key = key, .first_rev = after_rev + 1, .change_fn = on_change, .stamp_fn = on_stamp, .arg = e};
 
     RETURN_IF_ERROR(read_current_revision(c, key, &p.last_rev, ret_error));
-    RETURN_IF_ERROR(history_read_path(&p, c, ret_error));
+    if (after_rev > p.last_rev)
+        return error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, after_rev,
+                         p.last_rev);
+    if (after_rev < p.last_rev)
+        RETURN_IF_ERROR(history_read_path(&p, c, ret_error));
+    if (!e->count)
+        RETURN_IF_ERROR(path_check_not_denied(c, key, ret_error));
     p.first_rev = p.last_rev;
     for (size_t i = 0; i < e->count; i++)
         p.first_rev = e->list[i].rev < p.first_rev ? e->list[i].rev : p.first_rev;
@@ -315,19 +321,36 @@ static enum status read_entries(struct client *c, struct slice key, struct entri
     return mark_rollbacks(e, c, key, ret_error);
 }
 
+/* *ret_rev stays 0 for a time, which needs the store. */
+static enum status parse_since(const char *text, int64_t *ret_rev, struct error *ret_error)
+{
+    uint64_t rev = 0;
+
+    if (text && !revision_at_accepts(text) && !decimal_parse(slice_of_text(text), INT64_MAX - 1, &rev))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--since \"%s\": give a revision, " MOMENT_EXAMPLES, text);
+    *ret_rev = (int64_t)rev;
+    return ST_OK;
+}
+
 static enum status run_log(struct command_call *call, struct error *ret_error)
 {
     const struct log_conf *conf = call->conf;
     CLEANUP(entries_fini) struct entries entries = {0};
     CLEANUP(buf_fini) struct buf key = {0};
+    int64_t after_rev = 0;
 
     arena_init(&entries.arena);
     note_history_init(&entries.notes);
     RETURN_IF_ERROR(path_to_key(conf->words[0], &key, ret_error));
+    RETURN_IF_ERROR(parse_since(conf->since, &after_rev, ret_error));
     RETURN_IF_ERROR(client_open(call->client, &conf->client, ret_error));
     call->client->scope = buf_slice(&key);
-    RETURN_IF_ERROR(read_entries(call->client, buf_slice(&key), &entries, ret_error));
+    if (conf->since && revision_at_accepts(conf->since))
+        RETURN_IF_ERROR(revision_at_find_start(call->client, buf_slice(&key), conf->since, &after_rev, ret_error));
+    RETURN_IF_ERROR(read_entries(call->client, buf_slice(&key), after_rev, &entries, ret_error));
     print_entries(&entries, conf->limit, conf->is_json);
+    if (!entries.count && conf->since)
+        return ST_OK;
     if (!entries.count)
         report_no_match(conf->words[0]);
     if (!conf->is_json && (!entries.count || isatty(STDERR_FILENO)))

@@ -10,14 +10,17 @@
 #include "common/units.h"
 #include "ctl/cli/mount_warning.h"
 #include "ctl/config/commands.h"
+#include "ctl/config/last_change.h"
 #include "ctl/config/last_save.h"
 #include "ctl/config/revert_checks.h"
+#include "ctl/config/revision_at.h"
 #include "ctl/config/rollback.h"
 #include "ctl/rollout/hosts/hidden_parents.h"
 #include "ctl/rollout/hosts/host_notes.h"
 #include "ctl/rollout/plan/lock.h"
 #include "ctl/rollout/steps/procedure.h"
 #include "ctl/sign/signing.h"
+#include "ctl/tree/moment.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/undo.h"
@@ -379,9 +382,7 @@ static enum status read_pending(struct reverter *r, struct error *ret_error)
     struct slice top = {0};
     enum status st;
 
-    buf_append_slice(&prefix, r->q->key);
-    if (!slice_ends_with_slash(buf_slice(&prefix)))
-        buf_append_byte(&prefix, '/');
+    key_to_prefix(r->q->key, &prefix);
     key_set_fini(&r->pending);
     key_set_init(&r->pending);
     st = rollback_read_overlapping(r->client, buf_slice(&prefix), &r->pending, &top, ret_error);
@@ -457,7 +458,7 @@ struct revert_conf {
 
 static const struct option_row rows[] = {
     {"to", OPTION_TEXT, offsetof(struct revert_conf, to), NULL, 0, 0,
-     "REVISION\tUndo all later revisions, so that PATH is as it was then. PATH is the only argument."},
+     "WHEN\tMake PATH as it was at a revision, a time such as 14:30, or an age such as 15m. PATH is the only argument."},
     {"message", OPTION_TEXT, offsetof(struct revert_conf, message), "", 0, 0, "Why the revision is undone, for raftctl log."},
     {"force", OPTION_BOOL, offsetof(struct revert_conf, is_forced), "false", 0, 0,
      "Revert even if files have changed again, if the revision is an automatic rollback, or during waves."},
@@ -473,7 +474,11 @@ static enum status parse_revision(const char *text, int64_t *ret_rev, struct err
 {
     int64_t rev;
 
-    if (!units_parse_integer(text, &rev) || rev < 2 || rev == INT64_MAX)
+    if (!units_parse_integer(text, &rev))
+        return error_set(
+            ret_error, ST_NOT_UNDERSTOOD,
+            "\"%s\" is not a revision that can be reverted; give a number from the first column of raftctl log, " MOMENT_EXAMPLES, text);
+    if (rev < 2 || rev == INT64_MAX)
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "\"%s\" is not a revision that can be reverted; give a number from the first column of raftctl log", text);
     *ret_rev = rev;
@@ -490,7 +495,7 @@ static bool advise_from_store(struct command_call *call, struct slice key, struc
     conf->counts_silence = false;
     if (client_open(call->client, conf, &ignored) != ST_OK || !client_await_connection(call->client, conf->timeout_ns))
         return false;
-    return last_save_advise(call->client, key, out);
+    return last_save_advise(call->client, key, out) || last_change_advise(call->client, key, out);
 }
 
 /* The user has given a file in place of the revision. Undoing one line of its log would undo only a part of a save. */
@@ -532,6 +537,7 @@ static enum status run_revert(struct command_call *call, struct error *ret_error
 {
     const struct revert_conf *conf = call->conf;
     const char *path = conf->words[conf->to ? 0 : 1];
+    bool is_time = conf->to && revision_at_accepts(conf->to);
     struct revert_request q = {.is_to = conf->to != NULL,
                                .message = conf->message,
                                .wait_timeout_ns = conf->wait_timeout_ns,
@@ -545,15 +551,20 @@ static enum status run_revert(struct command_call *call, struct error *ret_error
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "with --to, PATH is the only argument, for example: raftctl revert --to 42 /app");
     if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
+    if (!conf->to && revision_at_accepts(conf->words[0]))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "a time needs --to, for example: raftctl revert --to 15m /app");
     if (!conf->to && !units_parse_integer(conf->words[0], &q.rev))
         return refuse_path(call, conf->words[0], ret_error);
-    RETURN_IF_ERROR(parse_revision(conf->to ? conf->to : conf->words[0], &q.rev, ret_error));
+    if (!is_time)
+        RETURN_IF_ERROR(parse_revision(conf->to ? conf->to : conf->words[0], &q.rev, ret_error));
     RETURN_IF_ERROR(note_check_message(conf->message, ret_error));
     if (!path)
         path = "/";
     RETURN_IF_ERROR(path_to_key(path, &key, ret_error));
     RETURN_IF_ERROR(client_open(call->client, &conf->client, ret_error));
     call->client->scope = q.key = buf_slice(&key);
+    if (is_time)
+        RETURN_IF_ERROR(revision_at_find(call->client, q.key, conf->to, &q.rev, ret_error));
     return revert_commit_or_record(&q, path, call->client, ret_error);
 }
 
@@ -562,7 +573,7 @@ const struct command revert_command = {
     .arguments = "REVISION [PATH]",
     .summary = "Undo the changes of a revision.",
     .details = "A new revision undoes the changes at or below PATH, which is / by default. An editor's save is several revisions, so\n"
-               "return to the last one before it with --to instead. raftctl revert FILE changes nothing, and prints that command.",
+               "return to the last one before it with --to instead. raftctl revert PATH changes nothing, and prints that command.",
     .example = "raftctl revert 42 /app",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct revert_conf),

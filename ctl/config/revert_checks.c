@@ -10,6 +10,7 @@
 #include "ctl/rollout/plan/plan_store.h"
 #include "ctl/sign/signing.h"
 #include "ctl/tree/path.h"
+#include "ctl/tree/path_history.h"
 #include "proto/attributes.h"
 
 /* ---- one revision ---- */
@@ -61,6 +62,8 @@ static enum status read_one(struct undo *u, const struct revert_request *q, stru
 
     RETURN_IF_ERROR(undo_read(u, c, q->key, q->rev, ret_error));
     if (!u->count)
+        RETURN_IF_ERROR(path_check_not_denied(c, q->key, ret_error));
+    if (!u->count)
         return error_set(ret_error, ST_NOT_FOUND,
                          "revision %" PRId64 " changed nothing at that path; raftctl log lists the revisions that did", q->rev);
     if (q->is_forced)
@@ -88,6 +91,8 @@ static enum status read_since(struct undo *u, const struct revert_request *q, st
     CLEANUP(listing_fini) struct listing then = {0};
 
     RETURN_IF_ERROR(undo_read_since(u, c, q->key, rev, current_rev, ret_error));
+    if (!u->count)
+        RETURN_IF_ERROR(path_check_not_denied(c, q->key, ret_error));
     if (q->is_forced || key_set_find(u->before, q->key) || key_set_has_prefix(u->before, u->top) || !u->count)
         return ST_OK;
     RETURN_IF_ERROR(listing_read(&then, c, u->top, rev, ret_error));

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "common/cleanup.h"
+#include "ctl/config/last_change.h"
 #include "ctl/config/last_save.h"
 #include "ctl/config/undo_edits.h"
 #include "ctl/rollout/plan/lock.h"
@@ -376,7 +377,8 @@ static enum status refuse_unpublished(struct undoer *u, struct error *ret_error)
     if (!is_file) {
         key_to_shell_path(key, &path);
         buf_append_text(&advice, "give the PATH of the publish command; ");
-        last_save_advise_generally(buf_text(&path), &advice);
+        if (!last_change_advise(u->client, key, &advice))
+            last_save_advise_generally(buf_text(&path), &advice);
     }
     error_set(ret_error, ST_NOT_FOUND, "%s has no record of a live publication, so nothing was undone; %s", u->path, buf_text(&advice));
     return is_file ? ST_NOT_FOUND : advise_after_refusal(u, ret_error);

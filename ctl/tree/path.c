@@ -47,6 +47,13 @@ enum status path_to_prefix(const char *path, struct buf *ret_prefix, struct erro
     return ST_OK;
 }
 
+void key_to_prefix(struct slice key, struct buf *ret_prefix)
+{
+    buf_append_slice(ret_prefix, key);
+    if (!slice_ends_with_slash(key))
+        buf_append_byte(ret_prefix, '/');
+}
+
 struct slice parent_prefix(struct slice key)
 {
     return ns_parent(key, slice_of_text("/"));

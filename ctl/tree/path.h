@@ -10,6 +10,8 @@
 enum status path_to_key(const char *path, struct buf *ret_key, struct error *ret_error) MUST_CHECK;
 /* Converts a directory's path to its prefix, which ends with '/'. */
 enum status path_to_prefix(const char *path, struct buf *ret_prefix, struct error *ret_error) MUST_CHECK;
+/* Appends the prefix of the directory that has the name of a key. */
+void key_to_prefix(struct slice key, struct buf *ret_prefix);
 /* Returns the prefix of the directory that contains a key. The root is its own parent. */
 struct slice parent_prefix(struct slice key);
 /* Returns a prefix without its final slash. The root keeps it. */

@@ -2,9 +2,14 @@
 #include "ctl/tree/path_history.h"
 
 #include "common/cleanup.h"
+#include "ctl/client/key_set.h"
+#include "ctl/tree/path.h"
 #include "proto/attributes.h"
 #include "proto/directory_ranges.h"
 #include "proto/fields.h"
+
+#define FIRST_WINDOW_REVS 10000
+#define WINDOW_GROWTH 4
 
 enum { DIR_PARTS = 3, FILE_PARTS = 2 }; /* ranges that read_dir and read_file watch */
 
@@ -74,9 +79,7 @@ static enum status read_path(struct path_reader *r, bool is_dir, struct error *r
     CLEANUP(buf_fini) struct buf prefix = {0};
     enum status dir_status, file_status;
 
-    buf_append_slice(&prefix, r->p->key);
-    if (!is_dir)
-        buf_append_byte(&prefix, '/');
+    key_to_prefix(r->p->key, &prefix);
     dir_status = read_dir(r, buf_slice(&prefix), ret_error);
     if (is_dir || (dir_status != ST_OK && dir_status != ST_PERMISSION_DENIED))
         return dir_status;
@@ -94,4 +97,72 @@ enum status history_read_path(const struct path_query *p, struct client *c, stru
 
     progress_end(&r.progress.line);
     return st;
+}
+
+enum status history_read_path_backward(const struct path_query *p, bool (*is_enough_fn)(void *arg), struct client *c,
+                                       struct error *ret_error)
+{
+    struct path_query window = *p;
+    int64_t revs = FIRST_WINDOW_REVS;
+
+    window.is_exact = false;
+    do {
+        enum status st;
+
+        window.first_rev = window.last_rev > revs ? window.last_rev - revs : 1;
+        st = history_read_path(&window, c, ret_error);
+        if (st != ST_OK)
+            return st == ST_COMPACTED ? ST_OK : st;
+        window.last_rev = window.first_rev - 1;
+        revs = revs < window.last_rev / WINDOW_GROWTH ? revs * WINDOW_GROWTH : window.last_rev;
+    } while (window.last_rev && !is_enough_fn(p->arg));
+    return ST_OK;
+}
+
+/* ---- denials ---- */
+
+static enum status probe_range(struct client *c, struct slice from, struct slice end, bool *ret_has_key, struct error *ret_error)
+{
+    CLEANUP(store_view_fini) struct store_view view = {0};
+    Etcdserverpb__RangeResponse *r = NULL;
+
+    store_view_init(&view, c);
+    RETURN_IF_ERROR(store_view_range(&view, &(struct range_args){.key = from, .end = end, .keys_only = true, .limit = 1}, &r, ret_error));
+    *ret_has_key = r->n_kvs;
+    return ST_OK;
+}
+
+static enum status probe_directory(struct client *c, struct slice prefix, bool *ret_exists, struct error *ret_error)
+{
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_without_stamp(prefix);
+    bool exists = false, has_key = false;
+
+    for (unsigned i = 0; i < ranges.count; i++) {
+        RETURN_IF_ERROR(probe_range(c, buf_slice(&ranges.list[i].from), buf_slice(&ranges.list[i].end), &has_key, ret_error));
+        exists |= has_key;
+    }
+    *ret_exists = exists;
+    return ST_OK;
+}
+
+enum status path_check_not_denied(struct client *c, struct slice key, struct error *ret_error)
+{
+    CLEANUP(buf_fini) struct buf prefix = {0};
+    bool is_file = false, is_dir = false;
+    enum status file_status, dir_status;
+    struct error denial;
+
+    if (slice_ends_with_slash(key))
+        return ST_OK;
+    key_to_prefix(key, &prefix);
+    file_status = probe_range(c, key, slice_of(NULL, 0), &is_file, ret_error);
+    if (is_file || (file_status != ST_OK && file_status != ST_PERMISSION_DENIED))
+        return file_status;
+    dir_status = probe_directory(c, buf_slice(&prefix), &is_dir, ret_error);
+    if (dir_status == ST_PERMISSION_DENIED)
+        return client_explain_denial(c, ADVICE_READ, buf_slice(&prefix), ret_error);
+    if (dir_status != ST_OK || is_dir || file_status == ST_OK)
+        return dir_status;
+    client_explain_denial(c, ADVICE_READ, key, &denial);
+    return error_set(ret_error, ST_PERMISSION_DENIED, "the user may read a directory of that name, but it has no files; %s", denial.text);
 }

@@ -16,5 +16,16 @@ struct path_query {
 };
 /* Blocks, and shows progress on a terminal. */
 enum status history_read_path(const struct path_query *p, struct client *c, struct error *ret_error) MUST_CHECK;
+/*
+ * Reads back from last_rev in growing windows, until is_enough_fn(p->arg) returns true after one, or the history ends. It ignores
+ * first_rev and is_exact.
+ */
+enum status history_read_path_backward(const struct path_query *p, bool (*is_enough_fn)(void *arg), struct client *c,
+                                       struct error *ret_error) MUST_CHECK;
+/*
+ * Call it when a path has shown no file and no change. A user may have permission for only the file or only the directory of that name, so
+ * this fails with the denial of one if the other does not exist. Blocks.
+ */
+enum status path_check_not_denied(struct client *c, struct slice key, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Fuzzes what publish reads besides files. The input is a path, a NUL, and a text that is used as patterns, as .gitattributes, as the
- * target of a link, and as a record of git.
+ * target of a link, and as a record of git. The path is also parsed as a time.
  */
 #include "ctl/tree/exclude.h"
 #include "ctl/tree/git.h"
 #include "ctl/tree/git_filters.h"
 #include "ctl/tree/links.h"
+#include "ctl/tree/moment.h"
 #include "tests/fuzz/fuzz.h"
+
+#define FUZZ_NOW_NS INT64_C(1800000000000000000)
 
 /* Whatever the other patterns are, a final one that spells out the path decides. */
 static void check_last_pattern(struct exclude_list *x, const char *path, bool is_negated)
@@ -44,6 +47,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct exclude_list x = {0};
     struct git_filters filters = {0};
     struct git_entry e;
+    struct moment moment;
 
     buf_append_slice(&path, first);
     if (!exclude_add_lines(&x, text))
@@ -57,6 +61,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (git_entry_parse(buf_text(&record), &e))
         INVARIANT(e.id.len && *e.path && *e.path != '/' && !strstr(e.path, "//") && !strstr(e.path, "/../"));
     check_link(slice_of_text(buf_text(&record)));
+    if (moment_parse(buf_text(&path), FUZZ_NOW_NS, &moment) != MOMENT_INVALID)
+        INVARIANT(moment.first_ns <= moment.last_ns);
     git_filters_add(&filters, slice_of(NULL, 0), text);
     (void)git_filters_apply_to(&filters, buf_text(&path));
     git_filters_fini(&filters);

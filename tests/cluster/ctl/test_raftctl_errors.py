@@ -71,8 +71,7 @@ def test_a_denial_names_the_user_the_key_and_the_permission(raftd, tmp_path):
         source = fill(tmp_path / "source", {"limit": "1"})
         error = raftctl.refusal(node, "publish", source, "/other", "--user=alice:alice")
         assert 'permission denied: user "alice" needs read permission on the keys with prefix /other/;' in error
-        assert "raftctl user add" in error
-        assert error.endswith("etcdctl role grant-permission ROLE read --prefix /other/")
+        assert error.endswith("raftctl user grant alice /other/")
         assert "--user" in raftctl.refusal(node, "log", "/app")
 
 
