@@ -124,7 +124,7 @@ struct node_options {
     uint64_t random_seed;
     int64_t now_ns;                  /* monotonic */
     enum node_catch_up catch_up;
-    bool force_new_cluster;          /* go on as the only member, with what is known to be committed */
+    bool force_new_cluster;          /* continue as the only member, with the whole log */
     bool is_frozen;                  /* change no key without a request (common/backup_mount.h) */
     uint64_t memory_bytes;           /* --memory-bytes, which this member publishes; 0: unknown */
     uint64_t command_memory_bytes;   /* tests only: the memory budget of its commands; 0: by the smallest voter */

@@ -532,7 +532,7 @@ enum status node_owner_open(struct node_owner *o, struct error *ret_error)
     RETURN_IF_ERROR(open_storage(o, ret_error));
     start_threads(o);
     if (o->conf->flags.force_new_cluster)
-        log_warning("cluster.forced_new", "--force-new-cluster: removing all other members and dropping entries not known to be committed; "
+        log_warning("cluster.forced_new", "--force-new-cluster: removing all other members and committing this member's log; "
                                           "remove the flag before the next start");
     RETURN_IF_ERROR(open_node(o, ret_error));
     load_deny_list(o);

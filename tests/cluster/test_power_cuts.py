@@ -247,6 +247,27 @@ def test_the_last_voter_has_a_quorum_after_a_removal_and_a_power_cut(raftd, tmp_
         assert len(members.members(last)) == 1
 
 
+@each_file_system
+@pytest.mark.parametrize("role", tiers.variants(["follower", "leader"], ["follower"]))
+def test_a_forced_new_cluster_has_the_last_write_that_its_member_served(raftd, tmp_path, file_system, role):
+    """Only the next entry would sync the commit index."""
+    cluster = servers.Cluster(raftd, 3, tmp_path)
+    with contextlib.ExitStack() as stack:
+        drives = {node: stack.enter_context(disks.disk_or_skip(tmp_path, node.data_dir, file_system, DISK_MIB)) for node in cluster}
+        stack.enter_context(cluster)
+        servers.wait_version_raised(cluster.nodes)
+        survivor = cluster.leader() if role == "leader" else cluster.followers()[0]
+        kv.put(cluster.leader(), b"key", b"served")
+        assert [kv.get(node, b"key") for node in cluster] == [b"served"] * 3
+        survivor.wait_idle()
+        cut_power(drives[survivor], survivor)
+        for node in cluster:
+            node.kill9()
+        survivor.flags.append("--force-new-cluster")
+        survivor.start()
+        assert kv.get(survivor, b"key") == b"served" and len(members.members(survivor)) == 1
+
+
 @pytest.mark.full
 @each_file_system
 def test_the_power_of_all_members_is_cut_at_once(raftd, tmp_path, file_system):

@@ -106,7 +106,7 @@ void core_rules_on_lost_log(struct core_rules *r, unsigned number);
 /* A replica stays in its term. Its acknowledgements never counted, so it need not honour them. */
 void core_rules_on_replica_lost_log(struct core_rules *r, unsigned number);
 void core_rules_on_wiped(struct core_rules *r, unsigned number);
-/* Call it before core_rules_on_start after --force-new-cluster. Returns the last committed entry that it has kept, and forgets the rest. */
+/* Call it before core_rules_on_start after --force-new-cluster. Returns the last committed entry that the log has, and forgets the rest. */
 raft_index core_rules_on_alone(struct core_rules *r, unsigned number, const struct raft *core);
 void core_rules_on_end(struct core_rules *r, unsigned number);
 /* A message is about to be stepped; it was. */

@@ -70,6 +70,13 @@ void history_end(struct history *h, size_t number, enum op_state state)
         h->heard = op->rev;
 }
 
+void history_reopen_after(struct history *h, mvcc_rev rev)
+{
+    for (struct op *op = h->ops; op < h->ops + h->count; op++)
+        if (op->kind < OP_READ && (op->state == OP_REFUSED || (op->state == OP_DONE && op->rev > rev)))
+            op->state = OP_UNKNOWN;
+}
+
 void history_drop_after(struct history *h, mvcc_rev rev)
 {
     for (size_t i = 0; i < h->count; i++) {

@@ -99,6 +99,8 @@ void history_fini(struct history *h);
 /* The op's number; the caller fills in what it does. */
 size_t history_begin(struct history *h, enum op_kind kind);
 void history_end(struct history *h, size_t op, enum op_state state);
+/* Forgets the results of the writes that were rejected, or done after `rev`. A log that has lost an election may apply them differently. */
+void history_reopen_after(struct history *h, mvcc_rev rev);
 /* What came after that revision is no more, by the operator's decision: what others saw of it counts for nothing. */
 void history_drop_after(struct history *h, mvcc_rev rev);
 /* Against everything that was changed. */

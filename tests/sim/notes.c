@@ -112,6 +112,36 @@ void notes_take(struct sim_member *m)
         m->watch.noted = revision;
 }
 
+struct comparison {
+    const struct notes *notes;
+    uint32_t digest; /* of the revision so far */
+    mvcc_rev equal;
+};
+
+static bool compare(const struct mvcc_event *e, void *arg)
+{
+    struct comparison *c = arg;
+
+    c->digest = add_change(c->digest, e);
+    if (!e->is_last)
+        return true;
+    if (e->kv.mod_rev > c->notes->last || c->digest != c->notes->digests[e->kv.mod_rev])
+        return false;
+    c->equal = e->kv.mod_rev;
+    c->digest = 0;
+    return true;
+}
+
+mvcc_rev notes_last_equal(const struct sim_member *m)
+{
+    struct comparison c = {.notes = &m->cluster->history.notes, .equal = m->watch.noted};
+    mvcc_rev revision = mvcc_revision(m->store);
+
+    if (revision > c.equal)
+        (void)!mvcc_history(m->store, c.equal + 1, revision, compare, &c); /* notes_take reports a failure */
+    return c.equal;
+}
+
 void notes_drop_after(struct notes *n, mvcc_rev rev)
 {
     if (n->last > rev)

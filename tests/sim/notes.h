@@ -34,6 +34,8 @@ void notes_fini(struct notes *n);
 void notes_begin(struct sim_member *m);
 /* Records or checks the member's new revisions. */
 void notes_take(struct sim_member *m);
+/* Returns the revision up to which the changes of the member equal the recorded ones. */
+mvcc_rev notes_last_equal(const struct sim_member *m);
 void notes_drop_after(struct notes *n, mvcc_rev rev);
 /* The next revision is `rev`. Those before it change nothing. */
 void notes_skip_to(struct notes *n, mvcc_rev rev);

@@ -55,6 +55,7 @@ void sim_catch_alarms(void (*fn)(void *arg, const char *format), void *arg);
     X(DISMISSALS, "members rejected for an emptied data directory")                                                                        \
     X(REMOVED_EXITS, "removed members that exited")                                                                                        \
     X(FORCED_CLUSTERS, "starts with --force-new-cluster")                                                                                  \
+    X(FORCED_FORKS, "forced starts with entries that a later leader had replaced")                                                         \
     X(BACKUPS, "confirmed backups")                                                                                                        \
     X(UNCONFIRMED_BACKUPS, "backups without a quorum")                                                                                     \
     X(RESTORES, "restored clusters")                                                                                                       \

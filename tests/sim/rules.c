@@ -7,11 +7,13 @@
 #include <uthash.h>
 
 #include "auth/auth.h"
+#include "common/cleanup.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/compaction/compaction.h"
 #include "raftd/node/internal.h"
+#include "raftd/state/members/membership.h"
 #include "raftd/wal/reader.h"
 #include "tests/sim/member.h"
 #include "tests/sim/tree_model.h"
@@ -462,14 +464,16 @@ void rules_on_restore(struct cluster *c, raft_index index, mvcc_rev bump)
     r->states[RESTORED_INDEX] = state;
 }
 
-/* Forgets what --force-new-cluster has dropped, and returns the last entry that it has kept. */
+/* Forgets the committed entries that the member lacks, and returns the last one that it has. */
 static raft_index note_forced_start(struct sim_member *m)
 {
     struct rules *r = &m->cluster->rules;
-    raft_index keep = core_rules_on_alone(&r->core, m->number, m->node->raft);
+    const struct raft_log *l = log_of(m);
+    raft_index committed = r->core.last, keep = core_rules_on_alone(&r->core, m->number, m->node->raft), last = m->watch.wal_kept;
 
-    SIM_CHECK(keep >= m->watch.wal_commit, "forced start: member %u keeps %llu entries, and had committed %llu", m->number,
-              NUMBER(keep), NUMBER(m->watch.wal_commit));
+    SIM_CHECK(last <= l->snapshot_index || (raft_log_term(l, last) == m->watch.wal_kept_term && last < m->node->disk->log.decree_index),
+              "forced start: member %u drops entry %llu of its log", m->number, NUMBER(last));
+    m->watch.has_forked |= keep < committed && keep + 1 < m->node->disk->log.decree_index;
     forget_commands(r, keep);
     for (size_t i = keep + 1; i < r->states_cap; i++)
         r->states[i] = (struct rule_state){0};
@@ -481,14 +485,29 @@ static raft_index note_forced_start(struct sim_member *m)
     return keep;
 }
 
+static bool removes(const struct raft_entry *e, const struct sim_member *m)
+{
+    CLEANUP(arena_fini) struct arena arena = {0};
+    struct membership_entry decoded;
+
+    arena_init(&arena);
+    return e->type == RAFT_ENTRY_CONF && membership_decode(&arena, e, &decoded) == ST_OK && decoded.change.kind == MEMBER_REMOVE &&
+           decoded.change.id == m->number + 1;
+}
+
 void rules_before_start(struct sim_member *m)
 {
     struct wal_state w;
 
-    m->watch.wal_commit = 0;
+    m->watch.wal_kept = 0;
     if (!m->is_alone || !read_durable_log(m, &w))
         return;
-    m->watch.wal_commit = w.hard.commit < w.begin_index + w.entry_count ? w.hard.commit : w.begin_index + w.entry_count;
+    for (size_t i = 0; i < w.entry_count; i++) {
+        if (w.entries[i]->index > w.hard.commit && removes(w.entries[i], m))
+            break;
+        m->watch.wal_kept = w.entries[i]->index;
+        m->watch.wal_kept_term = w.entries[i]->term;
+    }
     wal_state_fini(&w);
 }
 
@@ -513,6 +532,17 @@ void rules_on_end(struct sim_member *m)
     core_rules_on_end(&m->cluster->rules.core, m->number);
 }
 
+/* The kept entries make other revisions than the lost members had made in their place. */
+static void drop_lost_branch(struct sim_member *m)
+{
+    mvcc_rev rev = notes_last_equal(m);
+
+    history_reopen_after(&m->cluster->history, rev);
+    m->cluster->alone_fn(m->cluster->arg, rev);
+    m->watch.has_forked = false;
+    SIM_COUNT(FORCED_FORKS, 1);
+}
+
 void rules_before_run(struct sim_member *m)
 {
     core_rules_before_run(&m->cluster->rules.core, m->number);
@@ -526,6 +556,8 @@ void rules_on_run(struct sim_member *m)
     note_pressure(m);
     note_retention(m);
     check_state(m);
+    if (m->watch.has_forked)
+        drop_lost_branch(m);
     notes_take(m);
     check_commands(m);
 }

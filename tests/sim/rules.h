@@ -21,7 +21,9 @@ struct member_watch {
     raft_index stored_index;  /* ...and its last entry */
     raft_index replica_since; /* the first entry after which a member table had it as a replica, or 0 */
     raft_index acknowledged;  /* the last write that it has acknowledged, and has to know after a restart */
-    raft_index wal_commit;    /* the commit index in its WAL before --force-new-cluster */
+    raft_index wal_kept;      /* the last entry of its WAL that --force-new-cluster must keep... */
+    raft_term wal_kept_term;  /* ...and its term */
+    bool has_forked;          /* --force-new-cluster has kept entries in the place of others that the lost members had committed */
     raft_index forced;        /* the last entry that --force-new-cluster has appended */
     unsigned pressure_ticks;  /* for so many more ticks, it may compact for lack of space */
     bool measures_retention;  /* it has taken its first sample for the retention in this life */

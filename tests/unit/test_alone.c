@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* --force-new-cluster: one member of a cluster whose others are lost goes on with what it knows to be committed. */
+/* --force-new-cluster: one member of a cluster whose others are lost continues with its whole log. */
 #include <string.h>
 
 #include "raftd/state/members/cluster_version.h"
@@ -75,7 +75,7 @@ static void who_is_left_of_a_cluster_goes_on_alone(void **state)
     assert_int_equal(node_propose(node, NULL, COMMAND_PUT, slice_of("\x0a\x01k", 3), NS_PER_S, on_done, &w, NULL), ST_OK);
     node_run(node);
     assert_true(w.ended == 1 && w.status == ST_OK);
-    assert_true(has_key("a") && has_key("b") && !has_key("c") && has_key("k"));
+    assert_true(has_key("a") && has_key("b") && has_key("c") && has_key("k"));
     close_node();
     /* And so without the flag; with it once more nothing is lost. */
     for (unsigned i = 0; i < 2; i++) {
@@ -83,7 +83,7 @@ static void who_is_left_of_a_cluster_goes_on_alone(void **state)
         open_node(3, UINT64_MAX, false);
         force_new_cluster = false;
         assert_int_equal(node_members(node)->count, 1);
-        assert_true(has_key("a") && has_key("b") && !has_key("c") && has_key("k"));
+        assert_true(has_key("a") && has_key("b") && has_key("c") && has_key("k"));
         close_node();
     }
 }
@@ -133,6 +133,32 @@ static void who_was_removed_cannot_go_on(void **state)
     close_node();
 }
 
+/* The log has the key a, the change *state and the key b, and none of them is known to be committed. */
+static void only_its_own_removal_ends_the_log(void **state)
+{
+    const struct membership_entry *m = *state;
+    struct raft_entry *entries[] = {put_entry(1, "a"), membership_encode(m), put_entry(3, "b")};
+    bool is_own_removal = m->change.kind == MEMBER_REMOVE && m->change.id == 1;
+
+    entries[1]->term = 3;
+    entries[1]->index = 2;
+    open_node(3, UINT64_MAX, false);
+    node_step(node, &(struct raft_message){.type = RAFT_MSG_APPEND, .from = 2, .to = 1, .term = 3, .entries = entries, .entry_count = 3});
+    node_run(node);
+    for (unsigned i = 0; i < 3; i++)
+        raft_entry_unref(entries[i]);
+    close_node();
+    for (unsigned start = 0; start < 2; start++) {
+        force_new_cluster = start == 0;
+        open_node(3, UINT64_MAX, false);
+        node_run(node);
+        assert_int_equal(node_members(node)->count, 1);
+        assert_true(members_is_removed(node_members(node), m->change.id) != is_own_removal);
+        assert_true(has_key("a") && has_key("b") != is_own_removal);
+        close_node();
+    }
+}
+
 #define PAYLOAD(literal) slice_of((literal), sizeof(literal) - 1)
 
 static struct raft_entry *command_entry(enum command_kind kind, struct slice payload)
@@ -177,7 +203,14 @@ static void a_removal_that_was_denied_does_not_count(void **state)
 int main(void)
 {
     static uint64_t self = 1, other = 3;
+    static char url[] = "http://127.0.0.1:4", *urls[] = {url};
+    static struct membership_entry own_removal = {.change = {.kind = MEMBER_REMOVE, .id = 1}},
+                                   other_removal = {.change = {.kind = MEMBER_REMOVE, .id = 3}},
+                                   addition = {.change = {.kind = MEMBER_ADD, .id = 4, .peer_urls = urls, .peer_url_count = 1}};
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_prestate_setup_teardown(only_its_own_removal_ends_the_log, set_up, tear_down, &own_removal),
+        cmocka_unit_test_prestate_setup_teardown(only_its_own_removal_ends_the_log, set_up, tear_down, &other_removal),
+        cmocka_unit_test_prestate_setup_teardown(only_its_own_removal_ends_the_log, set_up, tear_down, &addition),
         cmocka_unit_test_prestate_setup_teardown(a_removal_that_was_denied_does_not_count, set_up, tear_down, &self),
         cmocka_unit_test_prestate_setup_teardown(a_removal_that_was_denied_does_not_count, set_up, tear_down, &other),
         cmocka_unit_test_setup_teardown(who_is_left_of_a_cluster_goes_on_alone, set_up, tear_down),

@@ -182,8 +182,8 @@ void offers_on_tick(struct node *n);
 /* ---- force_new_cluster.c ---- */
 
 /*
- * Cuts the log at the known commit index, and appends committed entries that remove all other members. They start at
- * (*entries)[*ret_from], and are not on disk yet.
+ * Commits the log up to any uncommitted removal of this member, and appends committed entries that remove all other members. They start
+ * at (*entries)[*ret_from], and are not on disk yet.
  */
 enum status alone_decree(struct node *n, struct raft_options *o, struct raft_entry ***entries, size_t *count, size_t *ret_from,
                          struct error *ret_error) MUST_CHECK;

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * --force-new-cluster: what is left of a cluster that lost its quorum for good goes on as one member. As etcd does it: what is not
- * known to be committed is dropped, and behind the rest stand entries, committed by decree, that remove everybody else.
+ * --force-new-cluster: what is left of a cluster that lost its quorum for good goes on as one member. Its whole log counts as
+ * committed, because the stored commit index can lag behind acknowledged writes. Entries that remove all other members follow it.
  */
 #include "raftd/node/internal.h"
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "common/planted.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/state/state_apply.h"
 
-/* What stands behind what is known to be committed. */
+/* The entries that are appended to the kept log. */
 struct decree {
     struct raft_options *o;
     struct raft_entry **entries;
@@ -85,18 +86,38 @@ static enum status decree_all(struct decree *d, size_t kept, struct error *ret_e
     return ST_OK;
 }
 
+/* Returns how many entries stay. The log ends before an uncommitted removal of this member, which would leave no member to continue. */
+static size_t count_kept(const struct node *n, const struct raft_options *o, struct raft_entry *const *entries, size_t count)
+{
+    CLEANUP(state_forecast_fini) struct state forecast = {0};
+
+    state_forecast_init(&forecast, &n->state);
+    for (size_t i = 0; i < count; i++) {
+        bool was_member = members_look_up(&forecast.members, o->id) != NULL;
+
+        if (entries[i]->index <= o->applied)
+            continue;
+        if (PLANTED(alone_drops_unflushed))
+            return i;
+        (void)state_forecast_entry(&forecast, entries[i]);
+        if (entries[i]->index <= o->hard.commit || PLANTED(alone_keeps_own_removal))
+            continue;
+        if (PLANTED(alone_drops_tail) || (was_member && !members_look_up(&forecast.members, o->id)))
+            return i;
+    }
+    return count;
+}
+
 enum status alone_decree(struct node *n, struct raft_options *o, struct raft_entry ***entries, size_t *count, size_t *ret_from,
                          struct error *ret_error)
 {
-    size_t committed = (size_t)((PLANTED(alone_drops_unflushed) ? o->applied : o->hard.commit) - o->snapshot_index);
-    size_t kept = committed < *count && !PLANTED(alone_keeps_tail) ? committed : *count;
+    size_t kept = count_kept(n, o, *entries, *count);
     struct decree d = {.o = o, .entries = *entries, .count = *count, .cap = *count, .term = o->hard.term};
     enum status st;
 
     INVARIANT(o->hard.commit >= o->snapshot_index);
     while (d.count > kept)
         raft_entry_unref(d.entries[--d.count]);
-    kept = d.count;
     if (kept && d.entries[kept - 1]->term > d.term)
         d.term = d.entries[kept - 1]->term;
     if (o->snapshot_term > d.term || !d.term)

@@ -61,7 +61,6 @@ def revert(cluster, count):
     settle(cluster)
     leader, victims = cluster.leader(), cluster.followers()[:count]
     kv.put(leader, b"key", b"old")
-    kv.put(leader, b"other", b"")  # only the next entry syncs a follower's commit index, beyond which --force-new-cluster drops the log
     settle(cluster)
     for node in cluster:
         copy_data(node, node.data_dir.with_suffix(".old"))
