@@ -411,6 +411,29 @@ static enum status deny_unless_member(struct client *c, const char *machine, Raf
     return deny_keys(c, machine, RECORD_DELETED, ret_error);
 }
 
+/*
+ * Comes before the deletion of the user, so that no interruption leaves the name free. A store that accepts no write must not prevent that
+ * deletion. The user root stays, because every voter has its certificate.
+ */
+static enum status deny_name(struct client *c, const char *user, struct error *ret_error)
+{
+    CLEANUP(registry_fini) struct registry r = {0};
+    bool exists = false;
+    enum status st;
+
+    RETURN_IF_ERROR(user_exists(c, user, &exists, ret_error));
+    if (!exists || strcmp(user, "root") == 0 || slice_is(c->user, user))
+        return ST_OK;
+    registry_init(&r, c);
+    st = registry_deny_user(&r, user, ret_error);
+    if (st != ST_NO_SPACE && st != ST_INDEX_FULL && st != ST_CORRUPT_CLUSTER)
+        return st;
+    if (c->tls)
+        fprintf(stderr, "raftctl: warning: cannot record the removal, so do not add that name again before raftctl rotate-ca: %s\n",
+                ret_error->text);
+    return ST_OK;
+}
+
 enum status removal_remove_user(struct client *c, const char *user, struct error *ret_error)
 {
     const char *machine = slice_has_prefix(slice_of_text(user), slice_of_text(CERT_USER_BEGIN)) ? user + strlen(CERT_USER_BEGIN) : NULL;
@@ -423,6 +446,8 @@ enum status removal_remove_user(struct client *c, const char *user, struct error
         RETURN_IF_ERROR(revoke_invitation(c, machine, &is_revoked, ret_error));
         RETURN_IF_ERROR(removal_get_role(c, machine, &role, ret_error));
     }
+    if (role == RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN && !is_revoked) /* a machine that is still joining has no certificates yet */
+        RETURN_IF_ERROR(deny_name(c, user, ret_error));
     st = user_remove(c, user, ret_error);
     if (st != ST_OK && st != ST_USER_NOT_FOUND)
         return st;
@@ -441,6 +466,19 @@ enum status removal_remove_user(struct client *c, const char *user, struct error
     if (st == ST_OK && uses_cluster_ca(c))
         removal_warn_of_unknown_keys(machine);
     return is_revoked ? ST_OK : st;
+}
+
+enum status removal_finish(struct client *c, const char *user, struct error *ret_error)
+{
+    Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
+    bool has_user = true;
+
+    if (slice_has_prefix(slice_of_text(user), slice_of_text(CERT_USER_BEGIN)))
+        RETURN_IF_ERROR(removal_get_role(c, user + strlen(CERT_USER_BEGIN), &role, ret_error));
+    if (role != RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
+        return ST_OK;
+    RETURN_IF_ERROR(user_exists(c, user, &has_user, ret_error));
+    return has_user ? ST_OK : removal_remove_user(c, user, ret_error);
 }
 
 enum status removal_remove_named(struct client *c, const char *name, struct buf *user, struct error *ret_error)

@@ -4,7 +4,7 @@
  *
  * The first step revokes the name's open invitation. The last one denies the machine's keys, and then deletes its record. So an
  * interrupted removal shows in raftctl status, and can be repeated. The reports of its syncs go with the user.
- * A cluster without such records loses only the member or the user.
+ * If no record has the user's keys, its name is denied instead. A cluster without such records loses only the member or the user.
  *
  * An administrator always remains: the last voter with the CA's key is not removed, and keys that another voter uses are not denied.
  */
@@ -16,6 +16,8 @@
 
 enum status removal_remove_member(struct client *c, const char *name_or_id, struct error *ret_error) MUST_CHECK;
 enum status removal_remove_user(struct client *c, const char *user, struct error *ret_error) MUST_CHECK;
+/* Finishes an interrupted removal that has left a host's record without its user. A new user would make the host's keys work again. */
+enum status removal_finish(struct client *c, const char *user, struct error *ret_error) MUST_CHECK;
 /* Removes the user of that name or, if there is none, the user of that machine or host. Puts the user's name into the empty `user`. */
 enum status removal_remove_named(struct client *c, const char *name, struct buf *user, struct error *ret_error) MUST_CHECK;
 /* Removes the invitation, the roles, the machines and the record of a machine group, in that order. */

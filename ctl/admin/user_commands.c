@@ -79,6 +79,8 @@ static enum status add_user(struct command_call *call, struct error *ret_error)
     if (a->words[1])
         RETURN_IF_ERROR(path_to_prefix(a->words[1], &prefix, ret_error));
     RETURN_IF_ERROR(user_exists(call->client, spec.name, &exists, ret_error));
+    if (!exists)
+        RETURN_IF_ERROR(removal_finish(call->client, spec.name, ret_error));
     if (!exists && !a->has_no_password)
         RETURN_IF_ERROR(new_password_read(a->password_file, &password, ret_error));
     loop_run_once(call->client->loop, 0); /* typing may have taken long, and timeouts start from the loop's time */

@@ -3,6 +3,7 @@
 
 #include "common/cleanup.h"
 #include "common/options.h"
+#include "ctl/certs/registry.h"
 #include "ctl/client/rpc.h"
 #include "ctl/client/secret.h"
 #include "ctl/rollout/hosts/report.h"
@@ -39,9 +40,20 @@ static enum status add_without_password(struct client *c, const char *name, stru
     return st == ST_USER_EXISTS ? ST_OK : st;
 }
 
+enum status user_check_name(struct client *c, const char *name, struct error *ret_error)
+{
+    CLEANUP(registry_fini) struct registry r = {0};
+    enum status st;
+
+    registry_init(&r, c);
+    st = registry_check_user(&r, name, ret_error);
+    return st == ST_CORRUPT_CLUSTER ? ST_OK : st; /* the member checks the name too */
+}
+
 /* A user that was deleted with etcdctl leaves its role behind, and a new user of that name must not inherit those rights. */
 static enum status add_user(struct client *c, const struct user_spec *spec, const char *role, struct error *ret_error)
 {
+    RETURN_IF_ERROR(user_check_name(c, spec->name, ret_error));
     RETURN_IF_ERROR(role_delete(c, role, ret_error));
     if (!spec->password)
         return add_without_password(c, spec->name, ret_error);
@@ -302,7 +314,7 @@ enum status user_set_password(struct client *c, const char *name, const char *pa
         return ST_OK;
     /* The store reports success even if the user cannot have a password. Only a login shows that. */
     if (send_names(c, RPC_AUTHENTICATE, name, password, ST_OK, ret_error) == ST_NO_PASSWORD_USER)
-        return error_set(ret_error, ST_NO_PASSWORD_USER, "user \"%s\" was added without a password; remove it and add it again", name);
+        return error_set(ret_error, ST_NO_PASSWORD_USER, "user \"%s\" was added without a password; add another user", name);
     return ST_OK;
 }
 

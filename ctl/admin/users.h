@@ -24,6 +24,8 @@ struct user_spec {
     const char *group;    /* not NULL: the rights are those of the role "group:GROUP:r:PREFIX" or "group:GROUP:rw:PREFIX" */
 };
 
+/* Fails with ST_USER_EXISTS if a new user must not have this name, because the certificates of a removed one would work again. */
+enum status user_check_name(struct client *c, const char *name, struct error *ret_error) MUST_CHECK;
 /*
  * Creates the user if it is missing, and grants the rights. They replace the user's rights on the same prefix, and add to those on other
  * prefixes. They include the rollout reports of the prefix. Safe to repeat after an interruption.

@@ -5,8 +5,11 @@
 #include "ctl/client/rpc.h"
 #include "fskeys/ns.h"
 #include "fskeys/request.h"
+#include "net/tls/issue.h"
 #include "proto/certificates.h"
 #include "proto/strings.h"
+
+#define USERS_PER_TXN 64 /* half of the default --max-txn-ops */
 
 static const struct {
     const char *prefix;
@@ -15,6 +18,7 @@ static const struct {
 } tables[] = {
     [REGISTRY_MACHINES] = {CERT_MACHINE_BEGIN, sizeof CERT_MACHINE_BEGIN - 1, &raftfs__machine_record__descriptor},
     [REGISTRY_DENIED] = {CERT_DENIED_BEGIN, sizeof CERT_DENIED_BEGIN - 1, NULL},
+    [REGISTRY_DENIED_USERS] = {CERT_DENIED_USER_BEGIN, sizeof CERT_DENIED_USER_BEGIN - 1, NULL},
     [REGISTRY_INVITATIONS] = {CERT_INVITATION_BEGIN, sizeof CERT_INVITATION_BEGIN - 1, &raftfs__invitation_record__descriptor},
     [REGISTRY_GROUPS] = {CERT_GROUP_BEGIN, sizeof CERT_GROUP_BEGIN - 1, &raftfs__group_record__descriptor},
     [REGISTRY_UPTIME] = {CERT_UPTIME_KEY, sizeof CERT_UPTIME_KEY - 1, &raftfs__fleet_uptime__descriptor},
@@ -98,6 +102,73 @@ enum status registry_has_denied_keys(struct registry *r, const char *machine, bo
     for (size_t i = 0; i < r->read.count; i++)
         *ret_has_keys |= slice_is(value_of(r->read.list[i]), machine);
     return ST_OK;
+}
+
+static enum status has_machines(struct registry *r, bool *ret_has, struct error *ret_error)
+{
+    struct key_range range = locate(r, REGISTRY_MACHINES, NULL);
+    const struct range_args args = {.key = range.key, .end = range.end, .limit = 1, .keys_only = true};
+    Etcdserverpb__RangeResponse *response = NULL;
+    CLEANUP(store_view_fini) struct store_view v = {0};
+    enum status st;
+
+    store_view_init(&v, r->client);
+    st = store_view_range(&v, &args, &response, ret_error);
+    if (st == ST_PERMISSION_DENIED)
+        return error_set(ret_error, st, RPC_NEEDS_ROOT_TEXT);
+    RETURN_IF_ERROR(st);
+    *ret_has = response->n_kvs > 0;
+    return ST_OK;
+}
+
+enum status registry_deny_user(struct registry *r, const char *user, struct error *ret_error)
+{
+    bool is_managed = false;
+
+    if (strlen(user) >= TLS_NAME_BYTES) /* no certificate can have that name */
+        return ST_OK;
+    RETURN_IF_ERROR(has_machines(r, &is_managed, ret_error));
+    if (is_managed)
+        registry_put(r, REGISTRY_DENIED_USERS, user, slice_of(NULL, 0));
+    return registry_commit(r, ret_error);
+}
+
+enum status registry_check_user(struct registry *r, const char *user, struct error *ret_error)
+{
+    RETURN_IF_ERROR(read_keys(r, REGISTRY_DENIED_USERS, user, ret_error));
+    return r->read.count ? error_set(ret_error, ST_USER_EXISTS, "%s: " CERT_DENIED_USER_TEXT, user) : ST_OK;
+}
+
+/* Marks all denied names with the CA, or else deletes those that have its mark. */
+static enum status update_denied_users(struct client *c, struct slice ca_id, bool marks, struct error *ret_error)
+{
+    CLEANUP(registry_fini) struct registry r = {0};
+
+    registry_init(&r, c);
+    RETURN_IF_ERROR(read_keys(&r, REGISTRY_DENIED_USERS, NULL, ret_error));
+    for (size_t i = 0; i < r.read.count; i++) {
+        const Mvccpb__KeyValue *kv = r.read.list[i];
+        if (i % USERS_PER_TXN == 0)
+            RETURN_IF_ERROR(registry_commit(&r, ret_error));
+        if (!marks && !slice_equal(value_of(kv), ca_id))
+            continue;
+        txn_if_mod(&r.compares, key_of(kv), kv->mod_revision);
+        if (marks)
+            txn_put(&r.changes, TXN_THEN, key_of(kv), ca_id, 0);
+        else
+            txn_delete(&r.changes, TXN_THEN, key_of(kv), NO_END);
+    }
+    return registry_commit(&r, ret_error);
+}
+
+enum status registry_mark_denied_users(struct client *c, const char *ca_id, struct error *ret_error)
+{
+    return update_denied_users(c, slice_of_text(ca_id), true, ret_error);
+}
+
+enum status registry_free_denied_users(struct client *c, const char *ca_id, struct error *ret_error)
+{
+    return update_denied_users(c, slice_of_text(ca_id), false, ret_error);
 }
 
 enum status registry_get_rotation(struct registry *r, struct slice bundle, Raftfs__Rotation **ret_rotation, struct error *ret_error)

@@ -10,7 +10,15 @@
 #include "ctl/client/key_set.h"
 #include "proto/certificates.pb-c.h"
 
-enum registry_table { REGISTRY_MACHINES, REGISTRY_DENIED, REGISTRY_INVITATIONS, REGISTRY_GROUPS, REGISTRY_UPTIME, REGISTRY_ROTATION };
+enum registry_table {
+    REGISTRY_MACHINES,
+    REGISTRY_DENIED,
+    REGISTRY_DENIED_USERS,
+    REGISTRY_INVITATIONS,
+    REGISTRY_GROUPS,
+    REGISTRY_UPTIME,
+    REGISTRY_ROTATION,
+};
 
 struct registry {
     struct client *client;
@@ -28,6 +36,19 @@ enum status registry_get(struct registry *r, enum registry_table table, const ch
                          struct error *ret_error) MUST_CHECK;
 enum status registry_is_denied(struct registry *r, const char *key_id, bool *ret_denied, struct error *ret_error) MUST_CHECK;
 enum status registry_has_denied_keys(struct registry *r, const char *machine, bool *ret_has_keys, struct error *ret_error) MUST_CHECK;
+
+/*
+ * The keys of programs are not recorded, so the name of a removed user is denied instead. A rotation marks the denied names with its new CA
+ * before that has signed anything, and frees the marked ones when no member trusts an older CA. Another removal clears the mark.
+ */
+/* Commits at once. Does nothing unless raftctl manages the cluster's certificates. */
+enum status registry_deny_user(struct registry *r, const char *user, struct error *ret_error) MUST_CHECK;
+/* Fails with ST_USER_EXISTS if the name is denied. */
+enum status registry_check_user(struct registry *r, const char *user, struct error *ret_error) MUST_CHECK;
+/* Both commit at once, and are safe to repeat. */
+enum status registry_mark_denied_users(struct client *c, const char *ca_id, struct error *ret_error) MUST_CHECK;
+enum status registry_free_denied_users(struct client *c, const char *ca_id, struct error *ret_error) MUST_CHECK;
+
 /* Gets the running rotation, or NULL. Ignores one that no CA of the bundle has signed, such as one from an old backup. */
 enum status registry_get_rotation(struct registry *r, struct slice bundle, Raftfs__Rotation **ret_rotation,
                                   struct error *ret_error) MUST_CHECK;

@@ -87,7 +87,9 @@ static enum status check_user(const struct invite *v, struct client *c, bool *re
     struct root_search all_keys = {.needs_write = is_voter(v)};
 
     RETURN_IF_ERROR(user_exists(c, v->host.user, ret_exists, ret_error));
-    if (!*ret_exists || (!is_voter(v) && v->has_prefix))
+    if (!*ret_exists)
+        return user_check_name(c, v->host.user, ret_error);
+    if (!is_voter(v) && v->has_prefix)
         return ST_OK;
     RETURN_IF_ERROR(user_list_rights(c, v->host.user, find_root_prefix, &all_keys, ret_error));
     if (all_keys.is_found)
@@ -99,19 +101,6 @@ static enum status check_user(const struct invite *v, struct client *c, bool *re
     return error_set(ret_error, ST_USER_EXISTS,
                      "%s has restricted rights (see raftctl user list); repeat its --prefix, or give it all keys with --prefix /",
                      v->host.name);
-}
-
-/* A record without a user remains from an incomplete removal. Its keys would work again once the join has created the user. */
-static enum status finish_removal(const struct invite *v, struct client *c, struct error *ret_error)
-{
-    Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
-    bool has_user = true;
-
-    RETURN_IF_ERROR(removal_get_role(c, v->host.name, &role, ret_error));
-    if (role != RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
-        return ST_OK;
-    RETURN_IF_ERROR(user_exists(c, v->host.user, &has_user, ret_error));
-    return has_user ? ST_OK : removal_remove_user(c, v->host.user, ret_error);
 }
 
 static enum status finish_group_removal(const struct invite *v, struct client *c, struct error *ret_error)
@@ -224,7 +213,7 @@ static enum status prepare_cluster(struct client *c, void *arg, struct error *re
 
     RETURN_IF_ERROR(member_set_read(&members, c, true, ret_error));
     RETURN_IF_ERROR(cluster_find_host(&members, &v->host, v->arguments.is_replica, &member, ret_error));
-    RETURN_IF_ERROR(finish_removal(v, c, ret_error));
+    RETURN_IF_ERROR(removal_finish(c, v->host.user, ret_error));
     RETURN_IF_ERROR(finish_group_removal(v, c, ret_error));
     if (!v->arguments.uses)
         RETURN_IF_ERROR(check_user(v, c, &has_user, ret_error));

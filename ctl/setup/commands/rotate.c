@@ -152,6 +152,7 @@ static enum status start(struct step *s, struct error *ret_error)
         rotation.retired_ids[i] = s->rotation->retired_ids[i];
     rotation.retired_ids[kept] = s->rotation ? s->rotation->id : old_id;
     rotation.n_retired_ids = kept + 1;
+    RETURN_IF_ERROR(registry_mark_denied_users(s->registry.client, id, ret_error));
     RETURN_IF_ERROR(machine_write(MACHINE_NEXT_CA_KEY, buf_slice(&next.key), MACHINE_ROOT, ret_error));
     RETURN_IF_ERROR(store_rotation(s, &rotation, buf_slice(&s->own.ca.key), ret_error));
     printf("created the CA %s%s, and revoked all invitations\n", id,
@@ -180,6 +181,7 @@ static enum status advance(struct rotate *r, struct step *s, struct error *ret_e
             name_list_finish(&s->programs));
     printf("%s: done\n", phase_texts[s->rotation->phase]);
     if (s->rotation->phase == RAFTFS__ROTATION__PHASE__RETIRE) {
+        RETURN_IF_ERROR(registry_free_denied_users(s->registry.client, r->id, ret_error));
         registry_delete(&s->registry, REGISTRY_ROTATION, "");
         return registry_commit(&s->registry, ret_error);
     }

@@ -568,7 +568,7 @@ static enum status choose_program_ca(struct grant *g, struct slice *ret_key, str
     return ST_OK;
 }
 
-/* A program has no record, and only the removal of its user ends its access. Expiry is therefore final, so that the name can be reused. */
+/* A program has no record, and only the removal of its user ends its access. Expiry is final, because older removals denied no name. */
 static enum status grant_program(struct grant *g, struct error *ret_error)
 {
     const struct identity *id = &g->applicant.identity;

@@ -6,6 +6,7 @@
 #include "auth/password.h"
 #include "common/cleanup.h"
 #include "proto/auth.pb-c.h"
+#include "proto/certificates.h"
 #include "proto/strings.h"
 #include "proto/wire.h"
 #include "raftd/api/access/passwords.h"
@@ -13,6 +14,7 @@
 #include "raftd/api/dispatch/deferred.h"
 #include "raftd/api/services/services.h"
 #include "raftd/state/commands/command_table.h"
+#include "raftd/state/members/machines.h"
 
 /* ---- reads ---- */
 
@@ -235,6 +237,8 @@ void api_user_add(struct api *a, struct grpc_call *call, struct slice message)
         api_fail(call, ST_BAD_MESSAGE);
     else if (!slice_is_utf8(slice_of_text(r->name)))
         grpc_call_finish(call, ST_BAD_ARGUMENT, BAD_NAME_TEXT);
+    else if (machines_is_user_denied(node_store(a->node), r->name))
+        grpc_call_finish(call, ST_BAD_ARGUMENT, CERT_DENIED_USER_TEXT);
     else if (has_password)
         api_hash_password(a, call, password, buf_slice(&rest), add_user);
     else

@@ -78,6 +78,16 @@ enum status machines_read_denied(struct mvcc *store, struct denied_keys *keys)
     return walk_prefix(store, &w, add_denied);
 }
 
+bool machines_is_user_denied(struct mvcc *store, const char *user)
+{
+    CLEANUP(buf_fini) struct buf key = {0};
+    mvcc_rev created, modified;
+
+    buf_append(&key, CERT_DENIED_USER_BEGIN, sizeof CERT_DENIED_USER_BEGIN - 1);
+    buf_append_text(&key, user);
+    return mvcc_revisions(store, buf_slice(&key), &created, &modified);
+}
+
 /* Skips the machines of groups, which can be too many to sort on the event loop. */
 static bool add_denial(const struct mvcc_kv *kv, void *arg)
 {

@@ -17,6 +17,9 @@ struct denied_keys {
 /* Fills a zeroed list. Fails with ST_CORRUPT or ST_IO. */
 enum status machines_read_denied(struct mvcc *store, struct denied_keys *keys) MUST_CHECK;
 
+/* Returns whether raftctl has removed a user of this name whose certificates are still trusted. */
+bool machines_is_user_denied(struct mvcc *store, const char *user);
+
 /* The denied keys that clients must refuse too, because they may have a server's certificate. A zeroed struct is empty. */
 struct removed_keys {
     struct buf ids; /* as in raftfs.Relayed; the newest REMOVED_KEYS_MAX */
