@@ -74,8 +74,14 @@ enum status stored_plan_refuse(const struct stored_plan *s, struct slice prefix,
 enum status plan_check_none(struct client *c, struct slice prefix, struct error *ret_error)
 {
     CLEANUP(stored_plan_fini) struct stored_plan s = {0};
-    enum status st = stored_plan_read(&s, c, prefix, ret_error);
+    CLEANUP(key_set_fini) struct key_set k = {0};
+    const Mvccpb__KeyValue *plan = NULL;
+    enum status st;
 
+    key_set_init(&k);
+    st = read_part(&k, c, prefix, PART_PLAN, &plan, ret_error); /* usually the only read */
+    if (st == ST_OK && plan)
+        st = stored_plan_read(&s, c, prefix, ret_error);
     if (st != ST_OK)
         return st == ST_PERMISSION_DENIED ? ST_OK : st;
     return s.is_current && !s.plan.is_check_only ? stored_plan_refuse(&s, prefix, ret_error) : ST_OK;
