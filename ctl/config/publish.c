@@ -212,20 +212,6 @@ static enum status commit(struct publisher *p, struct tree_diff *d, struct chang
     return conclude(p, ret_error);
 }
 
-/* A publication without a change writes no file, so it does not end the effect of init --keep-host-files. */
-static enum status print_unchanged(struct publisher *p, const struct listing *current, int64_t rev, struct error *ret_error)
-{
-    int64_t keep_rev = 0;
-
-    RETURN_IF_ERROR(keep_lease_read(p->client, 0, &keep_rev, ret_error));
-    printf("revision %" PRId64 ": nothing to change\n", rev);
-    if (current->version.changed_rev < keep_rev)
-        fputs("note: hosts that kept other files at the restore still keep them; when you have published all directories, run raftctl "
-              "leases revoke " KEEP_LEASE_NAME "\n",
-              stderr);
-    return ST_OK;
-}
-
 /*
  * The source has caught up with the edits. Without a record the directory would stay edited, and undo --edits would remove them.
  * *ret_rev is 0 after a conflict.
@@ -266,7 +252,7 @@ static enum status conclude_unchanged(struct publisher *p, const struct listing 
     if (!p->is_done)
         return ST_OK;
     if (!conf->is_dry_run)
-        RETURN_IF_ERROR(print_unchanged(p, current, rev, ret_error));
+        printf("revision %" PRId64 ": nothing to change\n", rev);
     return conf->is_check_only ? ST_OK : conclude(p, ret_error);
 }
 
@@ -274,32 +260,33 @@ static enum status publish_diff(struct publisher *p, struct listing *current, st
                                 struct error *ret_error)
 {
     const struct publish_conf *conf = p->conf;
-    const struct rollout_change change = {d->summary.count ? ch : NULL, current, d->summary.count, note_of(p).message};
+    bool has_writes = d->summary.count || d->has_touched;
+    const struct rollout_change change = {has_writes ? ch : NULL, current, d->summary.count, note_of(p).message};
     bool is_ready = true, is_edited;
 
     /* Even if there is no difference: the files may be about to be rolled back. */
     RETURN_IF_ERROR(rollback_check_none_pending(p->client, buf_slice(&p->prefix), ch->is_dry_run, &p->pending, ret_error));
-    if (change.count && conf->source.ref)
+    if (has_writes && conf->source.ref)
         RETURN_IF_ERROR(publish_check_commit(&p->checks, current, ch, ret_error));
     is_edited = publish_check_edits(&p->checks, current, ch);
     publish_check_top_mode(&p->checks, current, &p->tree, &p->source.chmod);
-    if (change.count && !p->has_checked_signatures) {
+    if (has_writes && !p->has_checked_signatures) {
         RETURN_IF_ERROR(signing_warn(ch, conf->key != NULL, p->client, ret_error));
         RETURN_IF_ERROR(hidden_warn(p->client, p->pending.top, ret_error));
         p->has_checked_signatures = true;
     }
-    if (change.count)
+    if (has_writes)
         RETURN_IF_ERROR(prepare_rollback(p, &current->keys, d, ch, ret_error));
     if (!conf->waits || conf->is_dry_run)
         RETURN_IF_ERROR(plan_check_none(p->client, buf_slice(&p->prefix), ret_error));
-    if (conf->waits && (change.count || !conf->is_check_only))
+    if (conf->waits && (has_writes || !conf->is_check_only))
         RETURN_IF_ERROR(rollout_prepare(&p->rollout, &change, &is_ready, ret_error));
     if (!is_ready)
         return ST_OK;
-    if (change.count && !conf->is_check_only)
+    if (has_writes && !conf->is_check_only)
         return commit(p, d, ch, ret_error);
     p->is_done = true;
-    return change.count ? ST_OK : conclude_unchanged(p, current, is_edited, ret_error);
+    return has_writes ? ST_OK : conclude_unchanged(p, current, is_edited, ret_error);
 }
 
 static enum status try_publish(struct publisher *p, struct error *ret_error)
@@ -307,6 +294,7 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
     CLEANUP(listing_fini) struct listing current = {0};
     CLEANUP(tree_diff_fini) struct tree_diff d = {0};
     CLEANUP(changes_fini) struct changes ch = {0};
+    int64_t keep_rev = 0;
 
     RETURN_IF_ERROR(listing_read_comparable(&current, p->client, buf_slice(&p->prefix), 0, ret_error));
     p->is_first_version = !listing_has_files(&current);
@@ -314,7 +302,10 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
         RETURN_IF_ERROR(signing_keep_stored(&p->tree, &current, p->client, ret_error));
     changes_init(&ch, buf_slice(&p->prefix), p->conf->is_dry_run || p->conf->is_check_only);
     ch.confirm_seconds = confirm_seconds(p->conf);
-    tree_diff_compute(&d, &current.keys, &p->tree, &ch);
+    /* After a restore, a host keeps its own files until the store writes one of them, so equal files need a write too. */
+    if (current.keys.is_raftd && !p->is_first_version)
+        RETURN_IF_ERROR(keep_lease_read(p->client, 0, &keep_rev, ret_error));
+    tree_diff_compute(&d, &current.keys, &p->tree, keep_rev, &ch);
     RETURN_IF_ERROR(delete_guard_check(&p->guard, &current, &p->tree, &d, ret_error));
     return publish_diff(p, &current, &d, &ch, ret_error);
 }

@@ -38,7 +38,7 @@ static enum status write_statement(const struct tree *t, struct buf *out, struct
     key_set_init(&l.keys);
     changes_init(&ch, t->prefix, false);
     manifest_init(&m);
-    tree_diff_compute(&d, &l.keys, t, &ch);
+    tree_diff_compute(&d, &l.keys, t, 0, &ch);
     candidate_predict(&l, t->prefix, &ch.steps);
     RETURN_IF_ERROR(manifest_list(&m, &l, t->prefix, ret_error));
     RETURN_IF_ERROR(digests_fill(&m, &(struct digest_source){0}, ret_error));

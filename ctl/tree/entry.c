@@ -135,6 +135,11 @@ struct slice entry_encode_id(const struct entry *e, const Mvccpb__KeyValue *stor
     return encode(e, stored, &(struct attributes_change){0}, true, arena);
 }
 
+struct slice entry_encode_unchanged(const struct entry *e, const Mvccpb__KeyValue *stored, struct arena *arena)
+{
+    return encode(e, stored, &(struct attributes_change){.set = ATTRIBUTE_MODE, .mode = e->mode}, false, arena);
+}
+
 struct slice entry_encode_mode(const struct entry *e, const Mvccpb__KeyValue *stored, mode_t mode, bool is_written, struct arena *arena)
 {
     struct entry after = *e;

@@ -55,6 +55,8 @@ uint64_t entry_next_id(const struct entry *e);
 bool entry_loses_readers(const struct entry *from, const struct entry *to);
 /* Encodes the attributes of the stored file e with e->file_id, for a revision that writes the file. `stored` is the attribute key, or NULL. */
 struct slice entry_encode_id(const struct entry *e, const Mvccpb__KeyValue *stored, struct arena *arena);
+/* Encodes the attributes that the stored entry e already has, for a revision that does not write its key. */
+struct slice entry_encode_unchanged(const struct entry *e, const Mvccpb__KeyValue *stored, struct arena *arena);
 /*
  * Encodes the attributes that give the stored entry e another mode. Its other attributes are kept, unless it is a link that is written. A
  * link that replaces a file, or is replaced, gets a new file ID, and so does a written file that loses readers. `stored` is the attribute

@@ -18,6 +18,7 @@ struct diff_builder {
     const struct key_set *current;
     size_t content_at, attributes_at; /* where the last searches in `current` ended */
     struct buf attributes_key;
+    int64_t touch_rev;
     bool has_rollback;
     struct slice restricted; /* the last outermost directory that loses readers; empty: none */
 };
@@ -67,12 +68,24 @@ static bool is_restricted(const struct diff_builder *m, struct slice key)
     return m->restricted.len && slice_has_prefix(key, m->restricted);
 }
 
+static bool needs_touch(struct diff_builder *m, const struct entry *old, bool is_dir)
+{
+    const Mvccpb__KeyValue *stored;
+
+    if (!old->kv || old->kv->mod_revision >= m->touch_rev)
+        return false;
+    attributes_key(is_dir, old->key, &m->attributes_key);
+    stored = key_set_find(m->current, buf_slice(&m->attributes_key));
+    return !stored || stored->mod_revision < m->touch_rev;
+}
+
 /* Adds the attribute key of a file or directory marker to the target. is_written says that its own key will be written. */
 static void diff_attributes(struct diff_builder *m, struct entry old, mode_t mode, bool is_written)
 {
     bool sets_mode = (is_written && old.kind == ENTRY_LINK) || mode != old.mode;
     bool needs_new_id = is_written && old.kind == ENTRY_FILE && (is_restricted(m, old.key) || loses_readers(m, &old, mode));
-    struct target_key w = {.is_written = sets_mode || needs_new_id};
+    bool is_touched = !is_written && !sets_mode && needs_touch(m, &old, S_ISDIR(mode));
+    struct target_key w = {.is_written = sets_mode || needs_new_id || is_touched};
     CLEANUP(buf_fini) struct buf key = {0};
 
     if (old.kind == ENTRY_DIR && !is_restricted(m, old.key) && loses_readers(m, &old, mode))
@@ -87,6 +100,9 @@ static void diff_attributes(struct diff_builder *m, struct entry old, mode_t mod
         w.value = entry_encode_mode(&old, key_set_find(m->current, w.key), mode, is_written, &m->d->arena);
     else if (needs_new_id)
         w.value = entry_encode_id(&old, key_set_find(m->current, w.key), &m->d->arena);
+    else if (is_touched)
+        w.value = entry_encode_unchanged(&old, key_set_find(m->current, w.key), &m->d->arena);
+    m->d->has_touched |= is_touched;
     add_target(m->d, &w);
 }
 
@@ -293,9 +309,10 @@ static void add_writes(const struct diff_builder *m, struct step_list *steps)
         }
 }
 
-void tree_diff_compute(struct tree_diff *d, const struct key_set *current, const struct tree *tree, struct changes *ch)
+void tree_diff_compute(struct tree_diff *d, const struct key_set *current, const struct tree *tree, int64_t touch_rev, struct changes *ch)
 {
-    struct diff_builder m = {.d = d, .root = tree->prefix, .current = current, .has_rollback = ch->confirm_seconds > 0};
+    struct diff_builder m = {
+        .d = d, .root = tree->prefix, .current = current, .touch_rev = touch_rev, .has_rollback = ch->confirm_seconds > 0};
 
     *d = (struct tree_diff){0};
     arena_init(&d->arena);

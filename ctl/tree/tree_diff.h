@@ -20,13 +20,15 @@ struct tree_diff {
     struct target_key *targets; /* all keys of the result, sorted */
     size_t target_count, target_cap;
     struct summary summary; /* empty if the trees are equal */
+    bool has_touched;       /* it writes the attributes of an equal entry */
 };
 
 /*
  * Adds the writes to `ch`, with the condition that `current`, the keys of a comparable listing, is unchanged. Both results point into
- * `current` and `tree`, and `ch` points into d. ch->confirm_seconds must be set.
+ * `current` and `tree`, and `ch` points into d. ch->confirm_seconds must be set. An equal entry that was last written before touch_rev
+ * gets its attributes written again, so that every reader of it sees a write.
  */
-void tree_diff_compute(struct tree_diff *d, const struct key_set *current, const struct tree *tree, struct changes *ch);
+void tree_diff_compute(struct tree_diff *d, const struct key_set *current, const struct tree *tree, int64_t touch_rev, struct changes *ch);
 void tree_diff_fini(struct tree_diff *d);
 
 #endif
