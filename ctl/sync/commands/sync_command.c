@@ -120,6 +120,10 @@ static enum status sync_once(const struct sync_conf *conf, struct updater *u, st
     if (u->mirror->state_fd >= 0 && mirror_tidy(u->mirror, &warning) != ST_OK)
         fprintf(stderr, "raftctl: warning: %s; remove it by hand\n", warning.text);
     RETURN_IF_ERROR(st);
+    if (update.keeps_own_files) {
+        printf("revision %" PRId64 ": not applied: %s\n", update.rev, update.rejection.text);
+        return ST_OK;
+    }
     if (update.rejection.status == ST_NOT_FOUND)
         return error_set(ret_error, ST_NOT_FOUND, "%s", update.rejection.text);
     if (update.rejection.status != ST_OK)

@@ -365,7 +365,7 @@ static enum status find_write_since(struct updater *u, const struct listing *l, 
 }
 
 /* Rejects a restored tree that would change files which the host is to keep. A candidate is a new change, and ends in those files. */
-static enum status check_kept(struct updater *u, const struct listing *l, struct build *b, struct error *ret_error)
+static enum status check_kept(struct updater *u, const struct listing *l, struct build *b, struct update *r, struct error *ret_error)
 {
     const struct manifest *current = &u->mirror->current;
     int64_t keep_rev = 0;
@@ -382,8 +382,9 @@ static enum status check_kept(struct updater *u, const struct listing *l, struct
         RETURN_IF_ERROR(compare_tree(u, l, b, &has_tree, ret_error));
     if (has_tree)
         return ST_OK;
+    r->keeps_own_files = true;
     return error_set(ret_error, ST_STALE,
-                     "the store was restored, and this host keeps its files until a publication changes them in the store; to load the "
+                     "the store was restored, and this host keeps its files until their directory is published again; to load the "
                      "backup's files on all hosts, run raftctl leases revoke " KEEP_LEASE_NAME);
 }
 
@@ -416,7 +417,7 @@ static enum status prepare_state(struct updater *u, const struct listing *l, str
 {
     RETURN_IF_ERROR(install_prepare(u->mirror, &u->reload, ret_error));
     RETURN_IF_ERROR(join_history(u, l, b, &r->has_found_restore, ret_error));
-    RETURN_IF_ERROR(check_kept(u, l, b, ret_error));
+    RETURN_IF_ERROR(check_kept(u, l, b, r, ret_error));
     return mark_proven(u, l, b, ret_error);
 }
 

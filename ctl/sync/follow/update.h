@@ -65,6 +65,7 @@ struct update {
     bool is_switched;
     bool is_skipped;        /* only the files of an editor have changed since the rejection, so nothing was tried */
     bool has_kept_changes;  /* DIR may still have local changes */
+    bool keeps_own_files;   /* the rejection only says that the host keeps its files after a restore */
     bool has_found_restore; /* it has dropped the revisions of another history; also set if the store fails afterwards */
     struct error rejection; /* its status is ST_OK if the tree was applied */
 };
