@@ -56,6 +56,9 @@ def test_the_runbook_recovers_from_each_disaster(page, machines):
 
     backup.run(machines, until="Bring the other machines back")
     assert (voters(a), stored(a, "/recovered")) == (["a"], "")
+    wait_for(a, "raftctl rollout /app | grep 'keeps its files'")
+    machines["d"].run("grep -x 12 /srv/app/limit")
+    a.run("raftctl leases revoke keep-host-files")
     wait_until_all_have(machines, 10)
     backup.run(machines, until="Restore a cluster that was set up by hand")
     assert voters(a) == ["a", "b", "c"]
@@ -157,15 +160,15 @@ def test_hosts_keep_their_files_across_a_restore(machines):
         machine.run("raftctl sync /app /srv/app --reload 'cat /srv/app/limit >>loaded' 2>sync.log &")
         wait_for(machine, "grep 3 loaded")
     assert "needs --from" in refusal(a, "raftctl init --keep-host-files 2>&1", status=2)
-    output = a.run(f"{LOSE_DATA}\nraftctl init --from backup --keep-host-files")
-    assert "canceled the rollback" in output and "hosts keep their files" in output
+    output = a.run(f"{LOSE_DATA}\nraftctl init --from backup")
+    assert "canceled the rollback of the backup's unconfirmed publication to /app" in output and "hosts keep their files" in output
     wait_for(a, "[ $(raftctl rollout /app | grep -c 'keeps its files') = 2 ]")
     a.run("echo 4 >app/limit\nraftctl publish app /app --wait")
     assert a.run("cat loaded") == b.run("cat loaded") == "3\n4\n"
 
     a.run(f"{LOSE_DATA}\nraftctl init --from backup --keep-host-files")  # the same backup again
     wait_for(a, "[ $(raftctl rollout /app | grep -c 'keeps its files') = 2 ]")
-    output = a.run(f"{LOSE_DATA}\nraftctl init --from backup")
+    output = a.run(f"{LOSE_DATA}\nraftctl init --from backup --keep-host-files=false")
     assert "now load the backup's files" in output and "raftctl confirm /app" in output
     wait_for(b, "grep 2 loaded")
 
@@ -174,15 +177,16 @@ def test_hosts_keep_their_files_across_a_restore(machines):
 def test_a_repeated_restore_obeys_or_rejects_a_changed_option(machines):
     a = set_up(machines)
     a.run(f"raftctl snapshot save backup\n{LOSE_DATA}\necho ETCD_HEARTBEAT_INTERVAL=never >>/etc/default/raftd")
-    refusal(a, "raftctl init --from backup --keep-host-files 2>&1")
+    refusal(a, "raftctl init --from backup 2>&1")
     a.run("sed -i /=never/d /etc/default/raftd")
     assert "with --bump-revision 0" in refusal(a, "raftctl init --from backup --bump-revision 5 2>&1")
-    assert "now load the backup's files" in a.run("raftctl init --from backup")
+    assert "now load the backup's files" in a.run("raftctl init --from backup --keep-host-files=false")
     assert "keep-host-files" not in a.run("raftctl leases")
     assert "without --keep-host-files" in refusal(a, "raftctl init --from backup --keep-host-files 2>&1")
+    assert "keep-host-files" not in a.run("raftctl init --from backup\nraftctl leases")
 
-    a.run(LOSE_DATA + "\nraftctl init --from backup --keep-host-files --bump-revision 5" * 2)
-    assert "leases revoke" in refusal(a, "raftctl init --from backup --bump-revision 5 2>&1")
+    a.run(LOSE_DATA + "\nraftctl init --from backup --bump-revision 5" * 2)
+    assert "leases revoke" in refusal(a, "raftctl init --from backup --keep-host-files=false --bump-revision 5 2>&1")
 
 
 @pytest.mark.full

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Hosts and publishers across a restore. tests/guide/test_backup.py runs init --keep-host-files itself."""
+"""Hosts and publishers across a restore. tests/guide/test_backup.py runs init --from itself."""
 
 import contextlib
 import os
@@ -171,7 +171,7 @@ def test_hosts_keep_their_files_until_the_next_publication(node, publish, start,
     stopped.kill9()
     with restored(running.process):
         create_keep_lease(node)
-    assert "keeps its files" in raftctl.refusal(node, "sync", "/app", stopped.dir, "--once", READER, *[mode] * (mode != "--repair"))
+    assert "keeps its files" in raftctl.run(node, "sync", "/app", stopped.dir, "--once", READER, *[mode] * (mode != "--repair"))
     stopped.start()
     new = start(node, "new", READER, RECORD, mode)
     states = {"running": "rejected", "stopped": "rejected", "new": "applied"}
@@ -217,22 +217,95 @@ def test_the_lease_leaves_equal_files_alone_and_its_end_loads_the_backup(node, p
 
 
 @pytest.mark.usefixtures("users")
-def test_a_host_keeps_its_one_file_until_that_changes(node, publish, start, restored, tmp_path):
+def test_a_host_keeps_its_one_file_until_that_is_published(node, publish, start, restored):
     host = start(node, "a", READER, path="/app/limit")
     wait_states(node, {"a": "applied"}, ROOT)
     with restored(host.process):
         create_keep_lease(node)
     wait_states(node, {"a": "rejected"}, ROOT)
-    words = raftctl.command(node, "publish", fill(tmp_path / "next", ONE), "/app", ROOT)
-    assert "leases revoke keep-host-files" in subprocess.run(words, capture_output=True, text=True, check=True).stderr
-
-    start(node, "directory", READER)
-    wait_states(node, {"a": "rejected", "directory": "applied"}, ROOT)
-    revision = publish(ONE | {"sibling": ""}, "--waves=1,100%", "--soak=0s", ROOT)
+    revision = raftctl.revision(raftctl.run(node, "put", "/app/sibling", "", ROOT))
     host.wait_logged(f"revision={revision} ")
     assert host.dir.read_text() == "2"
-    publish(THREE, "--wait", ROOT)
-    assert host.dir.read_text() == "3"
+    publish(ONE, "--wait", ROOT)
+    assert host.dir.read_text() == "1"
+
+
+GOOD, MISTAKE = ({"limit": text, "db/limit": text} for text in "12")
+
+
+@pytest.fixture
+def mistake(node, publish, save):
+    """Makes a backup with GOOD in /app and /other, and then publishes MISTAKE there. The user ci may write only /app."""
+    for name, *rights in ("root", "--admin"), ("ci", "/app"):
+        Admin(node)("user", "add", name, *rights, stdin=b"secret")
+    for path in "/app", "/other":
+        publish(GOOD, path=path)
+    node.call("/etcdserverpb.Auth/AuthEnable")
+    save(ROOT)
+    for path in "/app", "/other":
+        publish(MISTAKE, ROOT, path=path)
+
+
+@pytest.mark.usefixtures("mistake")
+@pytest.mark.parametrize("how", tiers.variants(["", "--wait", "--confirm=1h", "--waves=1,100% --soak=0s"], ["", "--waves=1,100% --soak=0s"]))
+@pytest.mark.parametrize("release", [None, pytest.param("raftctl-e79a464", marks=pytest.mark.full)])
+def test_a_publication_of_the_backups_files_reaches_the_hosts_of_its_directory(node, publish, start, restored, tmp_path, how, release):
+    paths = {"app": "/app", "db": "/app/db", "file": "/app/limit", "other": "/other"}
+    hosts = {name: start(node, name, ROOT, path=path, program=release and programs.peer(release)) for name, path in paths.items()}
+    for host in hosts.values():
+        host.wait_logged("event=sync.applied")
+    with restored(*(host.process for host in hosts.values())):
+        create_keep_lease(node)
+    equal = start(node, "equal", ROOT, RECORD)
+    for host in hosts.values():
+        host.wait_logged("keeps its files")
+    wait_states(node, {"app": "rejected", "file": "rejected", "equal": "applied"}, ROOT)
+
+    words = "publish", fill(tmp_path / "good", GOOD), "/app", "--user=ci:secret"
+    assert raftctl.run(node, *words, "--dry-run") == ""
+    assert ": 0 changes" in raftctl.run(node, *words, *how.split())
+    wait_states(node, dict.fromkeys(["app", "file", "equal"], "applied"), ROOT)
+    hosts["db"].wait_for(ONE)
+    assert (syncing.texts(hosts["app"].dir), hosts["file"].dir.read_text(), loaded(equal)) == (GOOD, "1", "1")
+    if "--confirm" in how:
+        raftctl.run(node, "confirm", "/app", ROOT)
+    assert raftctl.run(node, *words).endswith(": nothing to change\n")
+    hosts["other"].kill9()
+    assert "keeps its files" in raftctl.run(node, "sync", "/other", hosts["other"].dir, "--once", ROOT)
+    assert syncing.texts(hosts["other"].dir) == MISTAKE
+
+
+@pytest.mark.usefixtures("mistake")
+def test_failed_waves_of_the_backups_files_leave_the_kept_ones(node, start, restored, tmp_path):
+    host = start(node, "a", ROOT, RECORD, "--health=grep 2 app/limit")
+    wait_states(node, {"a": "applied"}, ROOT)
+    with restored(host.process):
+        create_keep_lease(node)
+    wait_states(node, {"a": "rejected"}, ROOT)
+    words = raftctl.command(node, "publish", fill(tmp_path / "good", GOOD), "/app", "--waves=1,100%", "--soak=0s", ROOT)
+    assert "back on the proven version" in subprocess.run(words, capture_output=True, text=True, check=False).stderr
+    assert loaded(host) == "212"
+
+
+@pytest.mark.usefixtures("mistake")
+def test_a_change_of_one_file_reaches_the_hosts_of_the_others_and_keeps_modes_and_links(node, start, restored, save, tmp_path):
+    source = fill(tmp_path / "good", GOOD)
+    (source / "db/link").symlink_to("limit")
+    (source / "db/empty").mkdir()
+    (source / "db/limit").chmod(0o600)
+    raftctl.run(node, "publish", source, "/app", ROOT)
+    (tmp_path / "backup").unlink()
+    save(ROOT)
+    raftctl.run(node, "put", "/app/db/limit", "2", ROOT)
+    host = start(node, "db", ROOT, path="/app/db")
+    host.wait_logged("event=sync.applied")
+    with restored(host.process):
+        create_keep_lease(node)
+    host.wait_logged("keeps its files")
+    (source / "limit").write_text("3")
+    assert ": 1 change" in raftctl.run(node, "publish", source, "/app", "--wait", ROOT)
+    assert syncing.describe(host.dir) == syncing.describe(source / "db")
+    assert raftctl.run(node, "diff", source, "/app", ROOT) == ""
 
 
 @pytest.mark.usefixtures("users")

@@ -47,8 +47,8 @@ static enum status create(struct client *c, struct error *ret_error)
     RETURN_IF_ERROR(keep_lease_read(c, 0, &rev, ret_error));
     if (!rev)
         return error_set(ret_error, ST_UNREACHABLE,
-                         "the cluster version is too old for --keep-host-files; repeat the command without that option, or after you "
-                         "have removed ETCD_HOLD_CLUSTER_VERSION and restarted raftd");
+                         "the cluster version is too old to let hosts keep their files; repeat the command with --keep-host-files=false, "
+                         "or after you have removed ETCD_HOLD_CLUSTER_VERSION and restarted raftd");
     return ST_OK;
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The named lease with which init --keep-host-files tells the hosts to keep their files after a restore. It is a lease name because every
+ * The named lease with which init --from tells the hosts to keep their files after a restore. It is a lease name because every
  * user may read those. Its ID derives from the cluster's, so it means nothing in a later backup. The calls block.
  */
 #ifndef CTL_ROLLOUT_PLAN_KEEP_LEASE_H

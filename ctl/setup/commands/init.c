@@ -25,11 +25,11 @@
 
 static const struct option_row rows[] = {
     {"from", OPTION_TEXT, SETUP_FIELD(from), "", 0, 0,
-     "PATH\tStart with the data of a stopped private store (its directory), a backup or an etcd snapshot. Hosts then load its files."},
+     "PATH\tStart with the data of a stopped private store (its directory), a backup or an etcd snapshot."},
     {"bump-revision", OPTION_NUMBER, SETUP_FIELD(bump_revision), "0", 0, RESTORE_BUMP_MAX,
      "With --from: skip this many revisions, and discard the history."},
-    {"keep-host-files", OPTION_BOOL, SETUP_FIELD(keeps_host_files), "false", 0, 0,
-     "With --from: hosts that run raftctl sync keep their files until a publication changes them."},
+    {"keep-host-files", OPTION_BOOL, SETUP_FIELD(keeps_host_files), "true", 0, 0,
+     "With --from: hosts keep their files until the next publication. With false, they load the imported ones at once."},
     SETUP_SAN_ROW,
     SETUP_NO_MOUNT_ROW,
     SETUP_LIFETIME_ROWS,
@@ -46,7 +46,8 @@ struct init {
     struct key_pair ca;
     char token[TLS_KEY_ID_BYTES]; /* gives clusters with the same addresses different IDs */
     bool is_hidden;               /* as chosen by the run that created the data */
-    bool keeps_host_files;        /* a repetition without --from continues as the import began */
+    bool has_keep_option;         /* --keep-host-files was given */
+    bool keeps_host_files;        /* a repetition without that option continues as the import began */
 };
 
 static enum status choose_host(struct init *i, struct error *ret_error)
@@ -75,12 +76,12 @@ static enum status check_imported(struct init *i, struct error *ret_error)
                          "the data was already imported with --bump-revision %" PRId64
                          "; give that number or, to import it again, " REPLACE_DATA,
                          i->proof.bump_revision);
-    if (i->local.is_hidden || i->local.keeps_host_files == i->arguments.keeps_host_files)
+    if (!i->has_keep_option || i->local.is_hidden || i->local.keeps_host_files == i->arguments.keeps_host_files)
         return ST_OK;
     if (i->local.keeps_host_files)
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "the data was already imported with --keep-host-files; add that option; to make the hosts load the backup's "
-                         "files, run raftctl leases revoke " KEEP_LEASE_NAME);
+                         "the data was already imported, and hosts keep their files; omit --keep-host-files=false; to make the hosts load "
+                         "the backup's files, run raftctl leases revoke " KEEP_LEASE_NAME);
     return error_set(ret_error, ST_BAD_ARGUMENT,
                      "the data was already imported without --keep-host-files, so hosts may have loaded it; omit that option or, to "
                      "import it again, " REPLACE_DATA);
@@ -200,8 +201,8 @@ static void print_result(const struct init *i)
 {
     printf("started member %s at %s, with TLS and authentication\n", i->host.name, i->host.address);
     if (i->keeps_host_files)
-        puts("hosts keep their files until a publication changes them, or until raftctl leases revoke " KEEP_LEASE_NAME
-             "; a sync of release 0.5.0 or earlier loads the backup's files");
+        puts("hosts keep their files until you publish their directory again; to make them all load the backup's files instead, run "
+             "raftctl leases revoke " KEEP_LEASE_NAME);
     else if (i->source)
         puts("hosts that run raftctl sync now load the backup's files, and lose later changes");
 }
@@ -232,8 +233,11 @@ static enum status init(struct init *i, const struct command_call *call, struct 
     RETURN_IF_ERROR(check_machine(i, ret_error));
     RETURN_IF_ERROR(client_config_apply_no_mount(call, ret_error));
     i->host.sans = i->sans;
-    i->is_hidden = i->local.has_data ? i->local.is_hidden : i->arguments.keeps_host_files || access(MACHINE_CA_KEY, F_OK) == 0;
-    i->keeps_host_files = i->source ? i->arguments.keeps_host_files : i->local.has_data && i->local.keeps_host_files;
+    if (i->local.has_data && !i->has_keep_option)
+        i->keeps_host_files = i->local.keeps_host_files;
+    else
+        i->keeps_host_files = i->source && i->arguments.keeps_host_files;
+    i->is_hidden = i->local.has_data ? i->local.is_hidden : i->keeps_host_files || access(MACHINE_CA_KEY, F_OK) == 0;
     if (i->source && i->local.has_data && !i->local.is_founding)
         fputs("raftctl: the data was imported earlier, and stays as it is now; to import it again, " REPLACE_DATA "\n", stderr);
     if (!i->local.has_data || i->local.is_founding) {
@@ -268,7 +272,8 @@ static enum status run_init(struct command_call *call, struct error *ret_error)
     i.sans = i.arguments.san;
     if (i.arguments.bump_revision && !*i.arguments.from)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--bump-revision needs --from BACKUP");
-    if (i.arguments.keeps_host_files && !*i.arguments.from)
+    i.has_keep_option = command_has_option(call, "keep-host-files");
+    if (i.has_keep_option && !*i.arguments.from)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--keep-host-files needs --from BACKUP");
     if (*i.arguments.from) {
         i.source = realpath(i.arguments.from, NULL);

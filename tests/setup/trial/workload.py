@@ -126,7 +126,7 @@ class Workload:
         """Makes the changes that the restore loses, and leaves a rollout in its first wave."""
         lab, admin = self._lab, self._inventory.admin()
         self._lost, candidate = self._next_value("lost"), self._next_value("candidate")
-        self.option = self._rng.choice(["", "--keep-host-files"])
+        self.option = self._rng.choice(["--keep-host-files=false", ""])
         self._hosts = {name: self._inventory.machines[name].serial for name in self._running() if name != doomed}
         self._write(admin, self._lost)
         for name in self._hosts:
@@ -151,7 +151,7 @@ class Workload:
     def boot_during_outage(self):
         """One mount starts from its offline cache. A voter must not boot without its data, so it only restarts its mount."""
         name = self._rng.choice([None, *self._hosts])
-        print("workload:", self.option or "hosts load the backup", "and no mount starts" if name is None else f"and {name} mounts again")
+        print("workload:", self.option or "hosts keep their files", "and no mount starts" if name is None else f"and {name} mounts again")
         if name is None:
             return
         if self._inventory.machines[name].role == VOTER:
@@ -206,8 +206,8 @@ class Workload:
                 self._stop_sync(name)
             self._start_sync(name)
         for name in self._hosts:
-            repeat(lab, name, has_content("/srv/app/version", self._lost if self.option else self._saved))
-        if self.option:  # the hosts have seen the restored store, and still keep their files
+            repeat(lab, name, has_content("/srv/app/version", self._saved if self.option else self._lost))
+        if not self.option:  # the hosts have seen the restored store, and still keep their files
             repeat(lab, admin, f"{{ raftctl rollout /app || true; }} | tee .rollout && [ $(grep -c 'keeps its files' .rollout) = {len(self._hosts)} ]")
         if self._publisher == admin:  # elsewhere it may never find the new cluster
             repeat(lab, admin, "cat /run/publisher && [ -s /run/publisher.status ]")
