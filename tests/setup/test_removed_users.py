@@ -32,8 +32,7 @@ def test_the_name_of_a_removed_user_is_refused_until_the_ca_is_replaced(machines
     refusal(a, "raftctl renew-certificate ci ci --force")
     assert "there is no user" in refusal(a, "raftctl user remove typo")
     a.run(f"{add('typo')}\nraftctl rotate-ca --programs-ready\n{add('ci')}")
-    refusal(a, read_as("ci"))
-    refusal(a, "raftctl renew-certificate ci ci --force")
+    assert "certificate" in refusal(a, f"ETCDCTL_COMMAND_TIMEOUT=2s {read_as('ci')}")
     a.run(f"rm -r ci\n{issue('ci')}")
 
 
