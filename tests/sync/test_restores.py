@@ -288,6 +288,19 @@ def test_failed_waves_of_the_backups_files_leave_the_kept_ones(node, start, rest
 
 
 @pytest.mark.usefixtures("mistake")
+def test_a_rejected_publication_of_the_backups_files_is_rolled_back(node, start, restored, tmp_path):
+    host = start(node, "a", ROOT, "--check=grep 2 limit")
+    wait_states(node, {"a": "applied"}, ROOT)
+    with restored(host.process):
+        create_keep_lease(node)
+    wait_states(node, {"a": "rejected"}, ROOT)
+    source = fill(tmp_path / "good", GOOD)
+    done = subprocess.run(raftctl.command(node, "publish", source, "/app", "--wait", ROOT), capture_output=True, text=True, check=False)
+    assert done.returncode == 1 and "rolled back" in done.stderr, done.stderr
+    assert (syncing.texts(host.dir), raftctl.run(node, "diff", source, "/app", ROOT)) == (MISTAKE, "")
+
+
+@pytest.mark.usefixtures("mistake")
 def test_a_change_of_one_file_reaches_the_hosts_of_the_others_and_keeps_modes_and_links(node, start, restored, save, tmp_path):
     source = fill(tmp_path / "good", GOOD)
     (source / "db/link").symlink_to("limit")
