@@ -89,6 +89,8 @@ libctl_a_SOURCES = \
 	ctl/config/verify.c \
 	ctl/config/confirm.c \
 	ctl/config/delete_guard.c ctl/config/delete_guard.h \
+	ctl/config/mode_guard.c ctl/config/mode_guard.h \
+	ctl/config/repository_guard.c ctl/config/repository_guard.h \
 	ctl/config/source.c ctl/config/source.h \
 	ctl/config/diff.c \
 	ctl/config/last_change.c ctl/config/last_change.h \

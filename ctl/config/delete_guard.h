@@ -8,14 +8,19 @@
 
 struct delete_guard {
     struct slice limits; /* the values of --max-delete, which must all hold */
+    bool is_dry_run;
     bool may_ask;
-    bool may_empty; /* the user has agreed, or has been warned */
+    bool is_allowed; /* the user has agreed, or a dry run has warned */
 };
 
-/* Fails with ST_NOT_UNDERSTOOD if a limit is neither N nor P%. A dry run asks no question. */
-enum status delete_guard_init(struct delete_guard *g, struct slice limits, bool is_dry_run, struct error *ret_error) MUST_CHECK;
-/* Checks the difference d between `current` and `tree`. Without a limit, it asks or warns once if no file would remain; asking blocks. */
-enum status delete_guard_check(struct delete_guard *g, const struct listing *current, const struct tree *tree, const struct tree_diff *d,
-                               struct error *ret_error) MUST_CHECK;
+/* Fails with ST_NOT_UNDERSTOOD if a limit is neither N nor P%. A dry run and a check ask no question. */
+enum status delete_guard_init(struct delete_guard *g, struct slice limits, bool is_dry_run, bool is_check_only,
+                              struct error *ret_error) MUST_CHECK;
+/*
+ * Checks the difference d between `current` and `tree`. Without a limit, it asks once or fails if no file would remain, or if a directory
+ * that was never published would lose over half of its files. A dry run only warns of those. Blocks.
+ */
+enum status delete_guard_check(struct delete_guard *g, struct client *c, const struct listing *current, const struct tree *tree,
+                               const struct tree_diff *d, struct error *ret_error) MUST_CHECK;
 
 #endif

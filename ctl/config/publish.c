@@ -14,7 +14,9 @@
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/config/delete_guard.h"
+#include "ctl/config/mode_guard.h"
 #include "ctl/config/publish_checks.h"
+#include "ctl/config/repository_guard.h"
 #include "ctl/config/rollback.h"
 #include "ctl/config/source.h"
 #include "ctl/rollout/hosts/hidden_parents.h"
@@ -45,7 +47,7 @@ struct publish_conf {
 static const struct option_row rows[] = {
     SOURCE_OPTIONS(struct publish_conf),
     {"ff-only", OPTION_BOOL, offsetof(struct publish_conf, is_ff_only), "false", 0, 0,
-     "With --git, refuse a commit that does not contain the live one."},
+     "With --git, refuse any commit that does not contain the live one. --ff-only=false allows even an outdated one."},
     {"message", OPTION_TEXT, offsetof(struct publish_conf, message), NULL, 0, 0,
      "Why the change is made, for raftctl log. With --git, it replaces the commit's subject."},
     {"sign", OPTION_TEXT, offsetof(struct publish_conf, key), NULL, 0, 0,
@@ -269,7 +271,6 @@ static enum status publish_diff(struct publisher *p, struct listing *current, st
     if (has_writes && conf->source.ref)
         RETURN_IF_ERROR(publish_check_commit(&p->checks, current, ch, ret_error));
     is_edited = publish_check_edits(&p->checks, current, ch);
-    publish_check_top_mode(&p->checks, current, &p->tree, &p->source.chmod);
     if (has_writes && !p->has_checked_signatures) {
         RETURN_IF_ERROR(signing_warn(ch, conf->key != NULL, p->client, ret_error));
         RETURN_IF_ERROR(hidden_warn(p->client, p->pending.top, ret_error));
@@ -289,6 +290,20 @@ static enum status publish_diff(struct publisher *p, struct listing *current, st
     return has_writes ? ST_OK : conclude_unchanged(p, current, is_edited, ret_error);
 }
 
+/* The deletions come before the modes, because a wrong PATH or a failed build explains both. */
+static enum status check_guards(struct publisher *p, const struct listing *current, struct tree_diff *d, struct error *ret_error)
+{
+    enum status st = repository_guard_check(&p->source, p->client, current, &p->tree, &d->summary, ret_error);
+
+    if (st == ST_OK) {
+        RETURN_IF_ERROR(delete_guard_check(&p->guard, p->client, current, &p->tree, d, ret_error));
+        st = mode_guard_check(current, &p->tree, &d->summary, &p->source.chmod, ret_error);
+    }
+    if (st == ST_BAD_ARGUMENT && p->conf->is_dry_run) /* the list shows all that the message sums up */
+        summary_print(&d->summary);
+    return st;
+}
+
 static enum status try_publish(struct publisher *p, struct error *ret_error)
 {
     CLEANUP(listing_fini) struct listing current = {0};
@@ -306,7 +321,7 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
     if (current.keys.is_raftd && !p->is_first_version)
         RETURN_IF_ERROR(keep_lease_read(p->client, 0, &keep_rev, ret_error));
     tree_diff_compute(&d, &current.keys, &p->tree, keep_rev, &ch);
-    RETURN_IF_ERROR(delete_guard_check(&p->guard, &current, &p->tree, &d, ret_error));
+    RETURN_IF_ERROR(check_guards(p, &current, &d, ret_error));
     return publish_diff(p, &current, &d, &ch, ret_error);
 }
 
@@ -316,20 +331,24 @@ static enum status read_source(struct publisher *p, struct error *ret_error)
 
     RETURN_IF_ERROR(source_open(&p->source, &conf->source, ret_error));
     RETURN_IF_ERROR(source_read(&p->source, conf->words[0], &p->tree, ret_error));
-    source_warn(&p->source, conf->words[0], &p->tree);
+    source_warn(&p->source, &p->tree);
     return conf->key ? signing_sign(&p->tree, conf->key, conf->is_check_only || conf->is_dry_run, ret_error) : ST_OK;
 }
 
-static enum status publish(struct publisher *p, struct error *ret_error)
+static enum status publish(struct publisher *p, enum commit_policy policy, struct error *ret_error)
 {
     int64_t deadline_ns;
 
     p->client->scope = buf_slice(&p->prefix);
-    p->checks = (struct publish_checks){
-        .client = p->client, .source = p->conf->words[0], .commit = buf_text(&p->source.commit.id), .is_ff_only = p->conf->is_ff_only};
+    p->checks = (struct publish_checks){.client = p->client,
+                                        .source = p->conf->words[0],
+                                        .commit = buf_text(&p->source.commit.id),
+                                        .commit_time_s = p->source.commit.time_s,
+                                        .policy = policy};
     p->recording = (struct recording){.client = p->client, .prefix = buf_slice(&p->prefix), .record = record_begin(ACTION_PUBLISH)};
     p->recording.record.message = note_of(p).message;
     p->recording.record.commit = note_of(p).commit;
+    p->recording.record.commit_time_s = p->source.commit.time_s;
     p->recording.record.confirm_s = confirm_seconds(p->conf);
     if (p->conf->waits)
         rollout_init(&p->rollout, p->client, buf_slice(&p->prefix), &p->options, &p->recording);
@@ -349,6 +368,16 @@ static enum rollout_mode mode_of(const struct publish_conf *conf)
     if (conf->is_check_only)
         return ROLLOUT_CHECK;
     return conf->waves ? ROLLOUT_WAVES : ROLLOUT_WAIT;
+}
+
+/* --check-only replaces nothing, and the branch of a merge request is often older than the live commit. */
+static enum commit_policy policy_of(const struct command_call *call)
+{
+    const struct publish_conf *conf = call->conf;
+
+    if (conf->is_ff_only)
+        return REFUSE_UNMERGED;
+    return conf->is_check_only || command_has_option(call, "ff-only") ? REFUSE_NONE : REFUSE_OUTDATED;
 }
 
 static enum status parse_waves(struct publisher *p, const struct command_call *call, struct error *ret_error)
@@ -388,10 +417,10 @@ static enum status run_publish(struct command_call *call, struct error *ret_erro
     tree_init(&p.tree, buf_slice(&p.prefix));
     RETURN_IF_ERROR(parse_waves(&p, call, ret_error));
     RETURN_IF_ERROR(note_check_message(conf->message, ret_error));
-    RETURN_IF_ERROR(delete_guard_init(&p.guard, conf->delete_limits, conf->is_dry_run || conf->is_check_only, ret_error));
+    RETURN_IF_ERROR(delete_guard_init(&p.guard, conf->delete_limits, conf->is_dry_run, conf->is_check_only, ret_error));
     RETURN_IF_ERROR(read_source(&p, ret_error));
     RETURN_IF_ERROR(client_open(p.client, &conf->client, ret_error));
-    return publish(&p, ret_error);
+    return publish(&p, policy_of(call), ret_error);
 }
 
 const struct command publish_command = {

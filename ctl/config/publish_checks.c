@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "common/cleanup.h"
-#include "common/escape.h"
 #include "ctl/rollout/hosts/publication.h"
 #include "ctl/rollout/records/edit_text.h"
 #include "ctl/rollout/records/record_store.h"
@@ -13,8 +12,6 @@
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "proto/signature_key.h"
-
-#define READER_BITS (S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH)
 
 void publish_checks_fini(struct publish_checks *k)
 {
@@ -57,6 +54,27 @@ static const struct record *find_last_commit(const struct records *rs)
     return NULL;
 }
 
+/*
+ * A shallow clone cannot compare histories, but dates show a job that a later one has overtaken. A user whose clone has both commits can
+ * have chosen the older one. This must precede git_find_ancestry, which makes a partial clone fetch the live commit.
+ */
+static enum status check_not_outdated(const struct publish_checks *k, const struct record *live, struct error *ret_error)
+{
+    CLEANUP(buf_fini) struct buf text = {0};
+    bool has_live = false;
+
+    if (!k->commit_time_s || k->commit_time_s >= live->commit_time_s)
+        return ST_OK;
+    RETURN_IF_ERROR(git_has_commit(k->source, live->commit, &has_live, ret_error));
+    if (has_live)
+        return ST_OK;
+    record_describe(live, &text);
+    return error_set(ret_error, ST_STALE,
+                     "commit %.*s is older than the live one, which this clone lacks, so nothing was published; fetch and merge that, or "
+                     "discard it with --ff-only=false. Live is %s",
+                     NOTE_COMMIT_DIGITS, k->commit, buf_text(&text));
+}
+
 /* --ff-only has always accepted any commit if the live publication has none. */
 static enum status compare_commit(const struct publish_checks *k, const struct record *last, bool is_live, struct error *ret_error)
 {
@@ -67,11 +85,11 @@ static enum status compare_commit(const struct publish_checks *k, const struct r
     buf_printf(&text, "commit %.*s %s not contain the %s one, ", NOTE_COMMIT_DIGITS, k->commit, ancestry == GIT_SHALLOW ? "may" : "does",
                is_live ? "live" : "last published");
     record_describe(last, &text);
-    if (ancestry != GIT_CONTAINS && k->is_ff_only && is_live)
+    if (ancestry != GIT_CONTAINS && k->policy == REFUSE_UNMERGED && is_live)
         return error_set(ret_error, ST_STALE, "--ff-only: %s; nothing was published. %s", buf_text(&text),
                          ancestry == GIT_SHALLOW ? "This clone is shallow; run git fetch --unshallow"
                                                  : "Fetch and merge that commit first");
-    if (ancestry == GIT_LACKS || (ancestry == GIT_SHALLOW && k->is_ff_only))
+    if (ancestry == GIT_LACKS || (ancestry == GIT_SHALLOW && k->policy == REFUSE_UNMERGED))
         fprintf(stderr, "raftctl: warning: %s, so publishing it discards that change; --ff-only %s\n", buf_text(&text),
                 is_live ? "refuses such a commit" : "does not refuse it, because the live publication has no commit");
     return ST_OK;
@@ -109,7 +127,7 @@ enum status publish_check_commit(struct publish_checks *k, const struct listing 
     enum status st;
 
     RETURN_IF_ERROR(records_read(&rs, k->client, ch->directory, 0, ret_error));
-    if (rs.is_denied && k->is_ff_only)
+    if (rs.is_denied && k->policy == REFUSE_UNMERGED)
         return error_set(ret_error, ST_PERMISSION_DENIED,
                          "--ff-only: this user may not read the records; on etcd, add the grant under USERS in raftfs(8)");
     k->compared_rev = rs.live_rev;
@@ -121,6 +139,8 @@ enum status publish_check_commit(struct publish_checks *k, const struct listing 
     last = source->commit.len ? source : find_last_commit(&rs);
     if (!last)
         return ST_OK;
+    if (k->policy == REFUSE_OUTDATED && last == source)
+        RETURN_IF_ERROR(check_not_outdated(k, last, ret_error));
     st = compare_commit(k, last, last == source, ret_error);
     if (st == ST_OK && last != live)
         warn_of_hotfix(live, last, current, ch);
@@ -170,29 +190,4 @@ bool publish_check_edits(struct publish_checks *k, const struct listing *current
     if (is_edited && e.count)
         warn_of_edits(k, &e);
     return is_edited;
-}
-
-/* ---- the top directory ---- */
-
-/* mktemp -d creates a directory with mode 0700, and few users know that the mode of DIR is published too. */
-void publish_check_top_mode(struct publish_checks *k, const struct listing *current, const struct tree *t, const struct chmod_rules *rules)
-{
-    mode_t new_mode = t->list[0].directory_mode ? t->list[0].directory_mode : t->list[0].mode, old_mode, lost;
-    CLEANUP(buf_fini) struct buf path = {0}, source = {0};
-    CLEANUP(arena_fini) struct arena arena = {0};
-
-    if (k->has_named_mode || !listing_has_files(current))
-        return;
-    arena_init(&arena);
-    old_mode = entry_of_key(&current->keys, t->prefix, true, &arena).mode;
-    lost = old_mode & ~new_mode & READER_BITS & chmod_result(rules, old_mode);
-    if (!lost)
-        return;
-    k->has_named_mode = true;
-    key_to_path(prefix_without_slash(t->prefix), &path);
-    escape_shell_word(slice_of_text(k->source), &source);
-    fprintf(stderr,
-            "raftctl: warning: publishing changes the mode of %s from %04o to %04o, which can lock a service out; if this is the right "
-            "source, run chmod %o -- %s , and publish again\n",
-            buf_text(&path), old_mode & ALLPERMS, new_mode & ALLPERMS, (new_mode | lost) & ALLPERMS, buf_text(&source));
 }

@@ -79,6 +79,18 @@ static enum status add_file(struct source *s, const char *path, struct error *re
     return problem ? error_set(ret_error, ST_IO, "--exclude-from %s: %s", path, problem) : ST_OK;
 }
 
+static void add_pattern(struct source *s, struct slice pattern)
+{
+    struct slice rest = pattern, name = {0};
+
+    exclude_add(&s->patterns, pattern);
+    slice_strip_prefix(&rest, slice_of_text("!"));
+    while (rest.len)
+        name = slice_cut_at(&rest, '/');
+    if (slice_is(name, GIT_NAME))
+        exclude_add(&s->git_patterns, pattern);
+}
+
 enum status source_open(struct source *s, const struct source_conf *conf, struct error *ret_error)
 {
     struct slice files = conf->exclude_files, patterns = conf->excludes;
@@ -94,17 +106,17 @@ enum status source_open(struct source *s, const struct source_conf *conf, struct
     for (const char *path; (path = options_next_value(&files));)
         RETURN_IF_ERROR(add_file(s, path, ret_error));
     while (patterns.len)
-        exclude_add(&s->patterns, slice_cut_at(&patterns, 0));
+        add_pattern(s, slice_cut_at(&patterns, 0));
     return ST_OK;
 }
 
 void source_close(struct source *s)
 {
     exclude_fini(&s->patterns);
+    exclude_fini(&s->git_patterns);
     exclude_fini(&s->file_patterns);
     exclude_scopes_fini(&s->gitignores);
     git_commit_fini(&s->commit);
-    buf_fini(&s->git_dir);
 }
 
 /* ---- warnings ---- */
@@ -134,18 +146,6 @@ static void findings_print(struct findings *f, const char *problem, const char *
         fprintf(stderr, "raftctl: warning: %s: %s; %s\n", problem, buf_text(&f->text), advice);
 }
 
-static void add_if_writable(struct findings *f, const char *dir, const struct tree *t, struct slice key, mode_t mode)
-{
-    bool is_dir = S_ISDIR(mode);
-    CLEANUP(buf_fini) struct buf path = {0};
-
-    if (S_ISLNK(mode) || !(mode & S_IWOTH) || (is_dir && mode & S_ISVTX))
-        return;
-    if (key.len > t->prefix.len || !is_dir)
-        ns_path_of(slice_of(key.data, key.len - is_dir), t->prefix, &path);
-    findings_add(f, dir, buf_text(&path));
-}
-
 static bool has_blocked_directory(const struct source *s, const struct tree *t)
 {
     for (size_t i = 0; i < t->count; i++)
@@ -154,31 +154,12 @@ static bool has_blocked_directory(const struct source *s, const struct tree *t)
     return false;
 }
 
-void source_warn(const struct source *s, const char *dir, const struct tree *t)
+void source_warn(const struct source *s, const struct tree *t)
 {
-    struct findings git_dir = {0}, writable = {0};
-    CLEANUP(buf_fini) struct buf path = {0};
-
-    buf_append_slice(&path, buf_slice(&s->git_dir));
-    if (buf_len(&path)) {
-        findings_add(&git_dir, dir, buf_text(&path));
-        fprintf(stderr,
-                "raftctl: warning: %s is published too, with the repository's history and any credentials in it; use --git HEAD, or "
-                "--exclude .git\n",
-                buf_text(&git_dir.text));
-    }
     if (has_blocked_directory(s, t))
         fputs("raftctl: warning: --chmod applies to directories too, so the group or others cannot reach the files in them; give "
               "directories their own mode, as in D750,F640\n",
               stderr);
-    for (size_t i = 0; i < t->count; i++) {
-        add_if_writable(&writable, dir, t, t->list[i].key, t->list[i].directory_mode);
-        add_if_writable(&writable, dir, t, t->list[i].key, t->list[i].mode);
-    }
-    findings_print(&writable, "world-writable, so every user of a host can change the synced copy",
-                   "add --chmod o-w, or create the files with umask 022");
-    buf_fini(&git_dir.text);
-    buf_fini(&writable.text);
 }
 
 /* ---- reading ---- */
@@ -234,15 +215,14 @@ static bool on_entry(void *arg, const char *path, bool is_dir)
 {
     struct reading *r = arg;
     const char *slash = strrchr(path, '/');
-    bool is_git = strcmp(slash ? slash + 1 : path, ".git") == 0;
+    bool is_git = strcmp(slash ? slash + 1 : path, GIT_NAME) == 0;
 
     if (is_git && slash)
         path_map_add(&r->roots, path, 0)->path[slash - path] = 0;
     if (is_excluded(r->source, buf_slice(&r->real_dir), path, is_dir))
         return true;
-    if (is_git && is_dir && !buf_len(&r->source->git_dir))
-        buf_append_text(&r->source->git_dir, path);
-    return false;
+    /* A .git has the whole history, and often a token. So a pattern such as !.* must not include it along with other files. */
+    return is_git && exclude_match(&r->source->git_patterns, path, is_dir) != EXCLUDE_NEGATED;
 }
 
 static void on_added(void *arg, const struct tree_file *f)
@@ -415,6 +395,16 @@ static void warn_of_ambiguous_name(struct git_commit *c)
                 name, buf_text(&c->id), name, name);
 }
 
+/* Files that were created under umask 0, or on a Windows share, would let every user of a host change what its services load. */
+static void drop_write_for_others(struct tree *t)
+{
+    for (struct entry *e = t->list; e < t->list + t->count; e++) {
+        if (e->kind != ENTRY_LINK)
+            e->mode &= ~(mode_t)S_IWOTH;
+        e->directory_mode &= ~(mode_t)S_IWOTH;
+    }
+}
+
 enum status source_read(struct source *s, const char *dir, struct tree *t, struct error *ret_error)
 {
     CLEANUP(reading_fini) struct reading r = {.source = s, .dir = dir};
@@ -427,6 +417,7 @@ enum status source_read(struct source *s, const char *dir, struct tree *t, struc
     st = s->ref ? tree_read_git(t, dir, s->ref, &filter, &s->commit, ret_error) : tree_read_directory(t, dir, &filter, ret_error);
     warn_of_ambiguous_name(&s->commit); /* it may explain a failure */
     RETURN_IF_ERROR(st);
+    drop_write_for_others(t);
     chmod_apply_to_tree(&s->chmod, t);
     if (r.has_links)
         warn_of_links(&r);

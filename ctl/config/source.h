@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The local side of publish and diff: a directory or its version in a git commit, without the excluded files. */
+/*
+ * The local side of publish and diff: a directory or its version in a git commit, without the excluded files. Unless an option asks for
+ * them, it has no .git and no write permission for others.
+ */
 #ifndef CTL_CONFIG_SOURCE_H
 #define CTL_CONFIG_SOURCE_H
 
@@ -10,6 +13,7 @@
 #include "ctl/tree/path.h"
 
 #define EXCLUDE_FILE_BYTES_MAX (1u << 20)
+#define GIT_NAME ".git"
 
 struct source_conf {
     const char *ref, *chmod; /* NULL: not given */
@@ -37,11 +41,11 @@ struct source {
     bool copies_unsafe_links, has_files;
     struct chmod_rules chmod;
     struct exclude_list patterns;      /* of --exclude */
+    struct exclude_list git_patterns;  /* those of them whose last name is .git */
     struct exclude_list file_patterns; /* of --exclude-from, relative to the directory that is read */
     struct exclude_scopes gitignores;  /* those of git's own files again, relative to the absolute directory in which git applies them */
     /* After source_read: */
     struct git_commit commit; /* empty without --git */
-    struct buf git_dir;       /* the relative path of a .git directory that was read; empty: none */
 };
 
 /* Checks the options, and reads the patterns. Call source_close even after a failure. */
@@ -50,8 +54,8 @@ void source_close(struct source *s);
 
 /* Fills an empty tree. Warns on standard error of files that are probably not what the user means. Call it once. */
 enum status source_read(struct source *s, const char *dir, struct tree *t, struct error *ret_error) MUST_CHECK;
-/* Warns of what is only harmful once it is published: a .git directory, and modes that let everyone write. `t` is from source_read. */
-void source_warn(const struct source *s, const char *dir, const struct tree *t);
+/* Warns of what is only harmful once it is published: a --chmod that closes directories. `t` is from source_read. */
+void source_warn(const struct source *s, const struct tree *t);
 
 /* What source_excludes_key knows from earlier calls. It starts zeroed, and borrows their keys. */
 struct key_filter {

@@ -11,6 +11,7 @@
 
 #include "common/array.h"
 #include "common/cleanup.h"
+#include "common/decimal.h"
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/subprocess.h"
@@ -206,6 +207,7 @@ static enum status read_commit(struct reader *r, const char *ref, struct git_com
 {
     CLEANUP(buf_fini) struct buf name = {0};
     struct slice rest;
+    uint64_t time_s;
     enum status st;
 
     buf_printf(&name, "%s^{commit}", ref);
@@ -216,9 +218,11 @@ static enum status read_commit(struct reader *r, const char *ref, struct git_com
     if (st != ST_OK || strspn(buf_text(&c->id), HEX_DIGITS) != buf_len(&c->id)) /* ^REF yields ^ID */
         return error_set(r->error, ST_NOT_FOUND,
                          "--git %s: the repository of %s has no such commit; give a branch, tag or ID, or fetch it first", ref, r->dir);
-    RETURN_IF_ERROR(run(r, WORDS("rev-list", "-1", "--encoding=UTF-8", "--format=%s", buf_text(&c->id), "--"), &c->subject));
+    RETURN_IF_ERROR(run(r, WORDS("rev-list", "-1", "--encoding=UTF-8", "--format=%ct %s", buf_text(&c->id), "--"), &c->subject));
     rest = buf_slice(&c->subject);
     slice_cut_at(&rest, '\n'); /* the first line is "commit ID" */
+    if (decimal_parse(slice_cut_at(&rest, ' '), INT64_MAX - 1, &time_s))
+        c->time_s = (int64_t)time_s;
     buf_consume(&c->subject, buf_len(&c->subject) - rest.len);
     return ST_OK;
 }
@@ -538,6 +542,24 @@ enum status git_find_ancestry(const char *dir, const char *id, struct slice othe
         return ST_IO;
     RETURN_IF_ERROR(run(&r, WORDS("rev-parse", "--is-shallow-repository"), &text));
     *ret_ancestry = slice_is(buf_slice(&text), "true") ? GIT_SHALLOW : GIT_LACKS;
+    return ST_OK;
+}
+
+/* --missing stops a partial clone from fetching. For a missing commit, git then fails or prints nothing, depending on its release. */
+enum status git_has_commit(const char *dir, struct slice id, bool *ret_has, struct error *ret_error)
+{
+    CLEANUP(reader_fini) struct reader r = {.dir = dir, .error = ret_error};
+    CLEANUP(buf_fini) struct buf name = {0}, found = {0};
+    enum status st = ST_NOT_FOUND;
+
+    (void)split_existing(&r);
+    name_own_repository(&r);
+    buf_append_slice(&name, id);
+    if (strspn(buf_text(&name), HEX_DIGITS) == id.len)
+        st = run(&r, WORDS("rev-list", "--missing=allow-any", "--no-walk", buf_text(&name), "--"), &found);
+    if (r.git.has_hung)
+        return ST_IO;
+    *ret_has = st == ST_OK && buf_len(&found);
     return ST_OK;
 }
 

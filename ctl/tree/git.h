@@ -10,6 +10,7 @@
 
 struct git_commit {
     struct buf id, subject;
+    int64_t time_s;            /* the committer's date, since 1970; 0: unknown */
     struct buf ambiguous_name; /* a name in the ref that git could read in several ways; empty: none */
 };
 
@@ -26,6 +27,8 @@ enum git_ancestry { GIT_CONTAINS, GIT_LACKS, GIT_SHALLOW /* the clone has too li
 /* Finds out whether the commit `id` of the repository of `dir` contains `other`, which may be any text. */
 enum status git_find_ancestry(const char *dir, const char *id, struct slice other, enum git_ancestry *ret_ancestry,
                               struct error *ret_error) MUST_CHECK;
+/* Finds out whether the repository of `dir` has the commit `id`, which may be any text. A partial clone does not fetch it. */
+enum status git_has_commit(const char *dir, struct slice id, bool *ret_has, struct error *ret_error) MUST_CHECK;
 
 /*
  * Lists the untracked files that git ignores at or below `path`. Each is relative to `path`, and followed by a NUL; a nested repository ends

@@ -115,6 +115,19 @@ bool note_decode(const Mvccpb__KeyValue *stamp, struct arena *arena, struct note
     return m != NULL;
 }
 
+bool note_is_last_write(const struct listing *l, struct slice prefix)
+{
+    const Mvccpb__KeyValue *stamp;
+    CLEANUP(buf_fini) struct buf key = {0};
+    CLEANUP(arena_fini) struct arena arena = {0};
+    struct note n;
+
+    arena_init(&arena);
+    attributes_stamp_key(prefix, &key);
+    stamp = key_set_find(&l->keys, buf_slice(&key));
+    return stamp && stamp->mod_revision == l->version.changed_rev && note_decode(stamp, &arena, &n) && !n.rollback_of && !n.revert_of;
+}
+
 int64_t note_find_rolled_back(const struct listing *l, int64_t rev)
 {
     CLEANUP(arena_fini) struct arena arena = {0};

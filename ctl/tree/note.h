@@ -31,6 +31,8 @@ void note_add(const struct note *n, struct slice directory, struct changes *ch);
 void note_add_each(const struct note *n, const struct slice *directories, size_t count, struct changes *ch);
 /* Returns false if the stamp has no note. The texts are allocated in the arena. */
 bool note_decode(const Mvccpb__KeyValue *stamp, struct arena *arena, struct note *ret_note);
+/* Returns whether the last write to the tree is a publication of exactly this directory. */
+bool note_is_last_write(const struct listing *l, struct slice prefix);
 /* Returns a publication that the revision `rev` contains and that, by a note of the tree, was rolled back later; or 0. */
 int64_t note_find_rolled_back(const struct listing *l, int64_t rev);
 /* Returns whether a note of the tree says that a revision which `rev` contains was reverted later. */

@@ -6,6 +6,7 @@
 #include "common/cleanup.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "ctl/client/sorted.h"
 #include "fskeys/ns.h"
 
 void tree_init(struct tree *t, struct slice prefix)
@@ -146,6 +147,18 @@ void tree_sort(struct tree *t)
         else if (t->list[i].kind == ENTRY_DIR && t->list[kept - 1].kind != ENTRY_DIR)
             t->list[kept - 1].directory_mode = t->list[i].mode;
     t->count = kept;
+}
+
+static struct slice entry_key_at(const void *list, size_t at)
+{
+    return ((const struct entry *)list)[at].key;
+}
+
+bool tree_has_key(const struct tree *t, struct slice key)
+{
+    size_t at = sorted_lower_bound(t->list, t->count, entry_key_at, key);
+
+    return at < t->count && slice_equal(t->list[at].key, key);
 }
 
 /* ---- comparing ---- */

@@ -55,6 +55,8 @@ enum status tree_read_directory(struct tree *t, const char *dir, const struct tr
 /* Fills an empty tree with the files and directory markers of a sorted set (listing.h), to which it then refers. */
 void tree_add_keys(struct tree *t, const struct key_set *keys);
 
+/* Searches a sorted tree. */
+bool tree_has_key(const struct tree *t, struct slice key);
 /* Returns whether the directory at this index has no entries. */
 bool tree_is_empty_at(const struct tree *t, size_t at);
 

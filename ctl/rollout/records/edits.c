@@ -15,7 +15,6 @@
 #include "ctl/tree/path_history.h"
 #include "fskeys/author.h"
 #include "fskeys/ns.h"
-#include "proto/attributes.h"
 
 #define ATTEMPTS_MAX 3 /* a compaction can overtake the reads */
 
@@ -44,19 +43,11 @@ static enum status count_keys(struct client *c, struct slice prefix, int64_t rev
 /* A deletion by an etcd client shows only in the number of keys. */
 bool edits_are_ruled_out(const struct listing *l, struct client *c, struct slice prefix)
 {
-    const Mvccpb__KeyValue *stamp;
-    CLEANUP(buf_fini) struct buf key = {0};
-    CLEANUP(arena_fini) struct arena arena = {0};
     struct error ignored; /* edits_read meets the same failure */
-    struct note n;
     int64_t count = 0, rev = l->version.changed_rev;
-    bool is_last;
+    bool is_last = note_is_last_write(l, prefix);
     enum status st;
 
-    arena_init(&arena);
-    attributes_stamp_key(prefix, &key);
-    stamp = key_set_find(&l->keys, buf_slice(&key));
-    is_last = stamp && stamp->mod_revision == rev && note_decode(stamp, &arena, &n) && !n.rollback_of && !n.revert_of;
     if (!is_last || rev == l->keys.rev)
         return is_last;
     st = count_keys(c, prefix, rev, &count, &ignored);

@@ -197,6 +197,7 @@ static void encode_record(const struct record *r, struct buf *out)
     add_text(object, "user", r->user);
     add_text(object, "message", r->message);
     add_text(object, "commit", r->commit);
+    add_number(object, "committed", r->commit_time_s);
     add_text(object, "host", r->host);
     add_text(object, "error", r->error);
     fields_finish(object, out);
@@ -249,6 +250,7 @@ static void decode_record(struct records *rs, const struct json_object *object, 
                        .before_rev = read_rev(rs, object, "before"),
                        .undone_rev = read_rev(rs, object, "undone"),
                        .time_s = read_number(object, "time", UINT32_MAX),
+                       .commit_time_s = read_number(object, "committed", UINT32_MAX),
                        .lease = fields_number(object, "lease"),
                        .confirm_s = read_number(object, "confirm", INT32_MAX),
                        .accepts_edits = read_number(object, "accepts", 1) != 0,

@@ -31,15 +31,16 @@ enum record_outcome {
 };
 
 struct record {
-    int64_t id;         /* the revision that first wrote the record */
-    int64_t rev;        /* that changed the files; 0: none has */
-    int64_t before_rev; /* the publication that was live before; 0: none, or unknown */
-    int64_t undone_rev; /* of the rollback, undo or revert that left this publication; 0: none */
-    int64_t time_s;     /* since 1970; 0: unknown */
-    int64_t lease;      /* of the publisher's lock */
-    int64_t confirm_s;  /* the value of --confirm, until the confirmation or the deadline */
-    bool is_new;        /* it has not been stored yet */
-    bool accepts_edits; /* the publication has changed no file; before_rev is then the last one that has */
+    int64_t id;            /* the revision that first wrote the record */
+    int64_t rev;           /* that changed the files; 0: none has */
+    int64_t before_rev;    /* the publication that was live before; 0: none, or unknown */
+    int64_t undone_rev;    /* of the rollback, undo or revert that left this publication; 0: none */
+    int64_t time_s;        /* since 1970; 0: unknown */
+    int64_t commit_time_s; /* the committer's date of `commit`; 0: unknown */
+    int64_t lease;         /* of the publisher's lock */
+    int64_t confirm_s;     /* the value of --confirm, until the confirmation or the deadline */
+    bool is_new;           /* it has not been stored yet */
+    bool accepts_edits;    /* the publication has changed no file; before_rev is then the last one that has */
     enum record_action action;
     enum record_outcome outcome;
     struct slice by, user; /* the local account and machine, and the store user */

@@ -2,20 +2,26 @@
 """A member to publish to, its users, and what a publication leaves in its store."""
 
 import contextlib
+import itertools
+import subprocess
 import threading
 
 import h2c
 import kv
 import pytest
+import raftctl
 import servers
 from h2c import field
 from rpcs import AUTH
 from waiting import wait_until
 
+ANY_DELETION = "--max-delete=100%"
 APP = b"/app/"
 CONFIRM_SECONDS = 600  # no test waits that long: pass_deadline moves the clock
 CONFIRM = f"--confirm={CONFIRM_SECONDS}s"
 PENDING = b"\0pending:"
+
+_paths = (f"/app{number}" for number in itertools.count())
 
 
 @pytest.fixture
@@ -23,6 +29,19 @@ def node(raftd, tmp_path, clock):
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"], clock=clock) as node:
         servers.wait_version_raised([node])
         yield node
+
+
+@pytest.fixture(scope="module")
+def shared_node(raftd, tmp_path_factory):
+    with servers.Node(raftd, tmp_path_factory.mktemp("node")) as node:
+        servers.wait_version_raised([node])
+        yield node
+
+
+@pytest.fixture
+def app():
+    """A path of the shared node that no other test uses."""
+    return next(_paths)
 
 
 @pytest.fixture
@@ -47,6 +66,16 @@ def fill(directory, files):
         path.write_text(value)
     directory.chmod(0o755)
     return directory
+
+
+def attempt(node, *words, **options):
+    options = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE} | options
+    return subprocess.run(raftctl.command(node, *words), text=True, timeout=2 * servers.PATIENCE_SECONDS, check=False, **options)
+
+
+def stored(node, app):
+    with node.channel() as channel:
+        return {key.decode().removeprefix(app + "/"): value.decode() for key, (value, _) in kv.scan(channel, app.encode() + b"/").items()}
 
 
 def values(channel, revision=0):

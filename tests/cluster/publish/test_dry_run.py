@@ -14,7 +14,7 @@ import pytest
 import raftctl
 import servers
 from h2c import field
-from publish.publishing import APP, CONFIRM, everything, fill, is_waiting, let_in, values
+from publish.publishing import ANY_DELETION, APP, CONFIRM, attempt, everything, fill, is_waiting, let_in, values
 from rpcs import AUTH
 
 LIMITS = ["--max-txn-ops=8", "--max-request-bytes=10000"]
@@ -53,7 +53,7 @@ def test_a_dry_run_checks_the_limits_and_changes_nothing(raftd, tmp_path, store)
 
         for i in range(50):
             kv.put(channel, APP + b"%d" % i, b"1")
-        published = raftctl.revision(raftctl.run(node, "publish", small, "/app"))
+        published = raftctl.revision(raftctl.run(node, "publish", small, "/app", ANY_DELETION))
         assert "--max-txn-ops" in rejection(node, "revert", published)
         assert raftctl.run(node, "revert", "--dry-run", published, "/app/file") == "remove  /app/file\n"
         assert kv.revision(channel) == published
@@ -121,7 +121,7 @@ def test_a_dry_run_checks_for_unconfirmed_publications(node, tmp_path):
     assert not is_waiting(node)
     raftctl.run(node, "publish", CONFIRM, source, "/app")
     for path in ("/app", "/", "/app/db"):
-        assert "is waiting for confirmation" in rejection(node, "publish", source, path)
+        assert "is waiting for confirmation" in rejection(node, "publish", source, path, ANY_DELETION)
 
 
 @pytest.mark.parametrize("path", ["/app", "/", "/app/db"])
@@ -129,13 +129,13 @@ def test_a_reverted_publication_does_not_block_the_next_one(node, tmp_path, path
     raftctl.run(node, "publish", fill(tmp_path / "old", {"limit": "1", "gone": "1"}), "/app")
     source = fill(tmp_path / "new", {"limit": "2", "added/file": "2"})
     raftctl.run(node, "publish", CONFIRM, source, "/app")
-    advice = re.search(r"run raftctl (revert .*) ;", raftctl.refusal(node, "publish", source, path))[1]
+    advice = re.search(r"run raftctl (revert .*) ;", raftctl.refusal(node, "publish", source, path, ANY_DELETION))[1]
     raftctl.run(node, *shlex.split(advice))
     with node.channel() as channel:
         assert values(channel) == {"limit": "1", "gone": "1"}
         before = everything(channel)
         assert raftctl.run(node, "publish", "--dry-run", source, path) and everything(channel) == before
-        raftctl.run(node, "publish", source, path)
+        raftctl.run(node, "publish", source, path, ANY_DELETION)
         assert not is_waiting(channel), "the old rollback would restore the removed file"
 
 
@@ -182,7 +182,7 @@ def test_previews_show_modes_and_types(node, tmp_path):
     for preview in (["publish", "--dry-run"], ["diff", "--brief"]):
         assert raftctl.run(node, *preview, new, "/app").startswith("add     /app/\nmode    /app/  0700\n")
     raftctl.run(node, "publish", old, "/app")
-    assert raftctl.run(node, "publish", "--dry-run", new, "/app").splitlines() == forward
+    assert attempt(node, "publish", "--dry-run", new, "/app").stdout.splitlines() == forward
     assert raftctl.run(node, "diff", "--brief", new, "/app").splitlines() == [
         forward[0],
         "change  /app/both  0755",
@@ -191,7 +191,7 @@ def test_previews_show_modes_and_types(node, tmp_path):
         "type    /app/to-file  file",
         *forward[10:],
     ]
-    published = raftctl.revision(raftctl.run(node, "publish", new, "/app"))
+    published = raftctl.revision(raftctl.run(node, "publish", new, "/app", "--chmod=Dgo-rx"))
     assert raftctl.run(node, "revert", "--dry-run", published).splitlines() == [
         "mode    /app/  0755",
         "change  /app/both",

@@ -15,33 +15,12 @@ import pytest
 import raftctl
 import servers
 import tiers
-from publish.publishing import fill
+from publish import publishing
+from publish.publishing import attempt, fill, stored
 from publish.repositories import PATIENCE, commit, git
 from waiting import wait_until
 
-prefixes = (f"/app{number}" for number in itertools.count())
-
-
-@pytest.fixture(scope="module")
-def node(raftd, tmp_path_factory):
-    with servers.Node(raftd, tmp_path_factory.mktemp("node")) as node:
-        servers.wait_version_raised([node])
-        yield node
-
-
-@pytest.fixture
-def app():
-    return next(prefixes)
-
-
-def stored(node, app):
-    with node.channel() as channel:
-        return {key.decode().removeprefix(app + "/"): value.decode() for key, (value, _) in kv.scan(channel, app.encode() + b"/").items()}
-
-
-def attempt(node, *words, **options):
-    options = {"stdin": subprocess.DEVNULL, "stderr": subprocess.PIPE} | options
-    return subprocess.run(raftctl.command(node, *words), stdout=subprocess.PIPE, text=True, timeout=PATIENCE, check=False, **options)
+node, app = publishing.shared_node, publishing.app  # fixtures
 
 
 def test_git_publishes_the_committed_bytes_and_modes(node, app, tmp_path):
@@ -116,15 +95,6 @@ def test_git_refuses_what_the_commit_lacks(node, app, tmp_path):
     blob = git(work, "rev-parse", "HEAD:f")
     (work / ".git/objects" / blob[:2] / blob[2:]).unlink()
     assert "git" in raftctl.refusal(node, "publish", work, app, "--git", first, "--exclude=lfs")
-    assert stored(node, app) == {"f": "1"}
-
-
-def test_a_git_directory_gets_a_warning_and_excluding_it_removes_it(node, app, tmp_path):
-    fill(tmp_path, {"f": "1", "sub/.git/config": "token"})
-    done = attempt(node, "publish", tmp_path, app)
-    assert done.returncode == 0 and all(part in done.stderr for part in ("sub/.git", "--git", "--exclude"))
-    assert f"remove  {app}/sub/.git/config\n" in raftctl.run(node, "diff", tmp_path, app, "--brief", "--exclude=sub")
-    assert attempt(node, "publish", tmp_path, app, "--exclude", "sub").stderr == ""
     assert stored(node, app) == {"f": "1"}
 
 
@@ -415,19 +385,6 @@ def test_encrypted_files_and_pointers_in_a_checkout_get_a_warning(node, app, tmp
         assert named(preview(node, app, "app", *options, cwd=tmp_path)[1], "still encrypted") == expected
 
 
-def test_world_writable_files_get_a_warning_from_publish(node, app, tmp_path):
-    link(fill(tmp_path, dict.fromkeys(["open", "group", "d/f", "sticky/f", "excluded"], "1")), {"link": "open"})
-    for name, mode in {".": 0o777, "open": 0o666, "group": 0o664, "d": 0o757, "sticky": 0o1777, "excluded": 0o666}.items():
-        (tmp_path / name).chmod(mode)
-    done = attempt(node, "publish", ".", app, "--exclude=excluded", cwd=tmp_path)
-    assert done.returncode == 0 and named(done.stderr, "world-writable") == {".", "./open", "./d"}
-    assert attempt(node, "diff", tmp_path, app).stderr == ""
-    for i in range(20):
-        fill(tmp_path, {f"\x1b{i}": "1"}).joinpath(f"\x1b{i}").chmod(0o666)
-    (line,) = attempt(node, "publish", tmp_path, app).stderr.splitlines()
-    assert " and 13 more; " in line and "\x1b" not in line
-
-
 def test_max_delete_counts_files(node, app, tmp_path):
     full = fill(tmp_path / "full", {f"{i // 5}/{i}": "1" for i in range(10)})
     (full / "empty").mkdir()
@@ -442,30 +399,6 @@ def test_max_delete_counts_files(node, app, tmp_path):
     raftctl.run(node, "publish", fewer, app, "--max-delete=30%", "--dry-run")
     raftctl.run(node, "publish", fewer, app, "--max-delete=3")
     assert len(stored(node, app)) == 17
-
-
-@pytest.mark.parametrize(
-    ("typed", "options", "is_emptied"),
-    [(None, [], True), ("y\n", [], True), ("\n", [], False), ("\x04", [], False), ("", ["--max-delete=100%"], True), ("", ["--dry-run"], False)],
-)
-def test_emptying_a_directory_asks_on_a_terminal_and_warns_elsewhere(node, app, tmp_path, typed, options, is_emptied):
-    raftctl.run(node, "publish", fill(tmp_path / "full", {"f": "1"}), app)
-    (tmp_path / "failed/build").mkdir(parents=True)
-    if typed is None:
-        done = attempt(node, "publish", tmp_path / "failed", app)
-        assert done.returncode == 0 and "warning" in done.stderr and "--max-delete" in done.stderr
-    else:
-        terminal, device = pty.openpty()
-        os.write(terminal, typed.encode())
-        done = attempt(node, "publish", tmp_path / "failed", app, *options, stdin=device, stderr=device)
-        os.write(device, b"end")
-        shown = b""
-        while not shown.endswith(b"end"):
-            shown += os.read(terminal, 4096)
-        os.close(terminal)
-        os.close(device)
-        assert (b"Continue?" in shown) == (not options) and done.returncode == (0 if is_emptied or options else 1)
-    assert ("f" not in stored(node, app)) == is_emptied
 
 
 @pytest.mark.parametrize("source", [["--exclude=.git"], ["--git=HEAD"]])

@@ -49,7 +49,7 @@ def test_publish_revert_and_rm_leave_the_attributes_of_the_twin(store, tmp_path,
     first = raftctl.revision(raftctl.run(store, "publish", source, TWIN))
     assert "nothing to change" in raftctl.run(store, "publish", source, TWIN)
     assert {row["revision"] for row in log(store, TWIN)} == {first}
-    second = raftctl.revision(raftctl.run(store, "publish", fill(tmp_path / "other", {"new": "2"}), TWIN))
+    second = raftctl.revision(raftctl.run(store, "publish", fill(tmp_path / "other", {"new": "2"}), TWIN, "--chmod=o+rX"))
     raftctl.run(store, "revert", second, TWIN)
     assert "nothing to change" in raftctl.run(store, "publish", source, TWIN)
     raftctl.run(store, "rm", "-r", TWIN)
@@ -79,7 +79,7 @@ def test_an_unconfirmed_publication_blocks_its_parent_but_not_its_sibling(node, 
     source = fill(tmp_path / "source", {"file": "1"})
     raftctl.run(node, "publish", source, f"/app/{name}", CONFIRM)
     raftctl.run(node, "publish", source, "/app/y")
-    assert "waiting for confirmation" in raftctl.refusal(node, "publish", source, "/app")
+    assert "waiting for confirmation" in raftctl.refusal(node, "publish", source, "/app", publishing.ANY_DELETION)
     assert "waiting for confirmation" in raftctl.refusal(node, "publish", source, f"/app/{name}/sub")
     assert len(kv.scan(node, b"\0pending:")) == 1
 
