@@ -15,7 +15,6 @@ from h2c import field
 from rpcs import AUTH
 from waiting import wait_until
 
-ANY_DELETION = "--max-delete=100%"
 APP = b"/app/"
 CONFIRM_SECONDS = 600  # no test waits that long: pass_deadline moves the clock
 CONFIRM = f"--confirm={CONFIRM_SECONDS}s"

@@ -14,7 +14,7 @@ import pytest
 import raftctl
 import servers
 from h2c import field
-from publish.publishing import ANY_DELETION, APP, CONFIRM, attempt, everything, fill, is_waiting, let_in, values
+from publish.publishing import APP, CONFIRM, attempt, everything, fill, is_waiting, let_in, values
 from rpcs import AUTH
 
 LIMITS = ["--max-txn-ops=8", "--max-request-bytes=10000"]
@@ -53,7 +53,7 @@ def test_a_dry_run_checks_the_limits_and_changes_nothing(raftd, tmp_path, store)
 
         for i in range(50):
             kv.put(channel, APP + b"%d" % i, b"1")
-        published = raftctl.revision(raftctl.run(node, "publish", small, "/app", ANY_DELETION))
+        published = raftctl.revision(raftctl.run(node, "publish", small, "/app", "--max-delete=100%"))
         assert "--max-txn-ops" in rejection(node, "revert", published)
         assert raftctl.run(node, "revert", "--dry-run", published, "/app/file") == "remove  /app/file\n"
         assert kv.revision(channel) == published
@@ -121,7 +121,7 @@ def test_a_dry_run_checks_for_unconfirmed_publications(node, tmp_path):
     assert not is_waiting(node)
     raftctl.run(node, "publish", CONFIRM, source, "/app")
     for path in ("/app", "/", "/app/db"):
-        assert "is waiting for confirmation" in rejection(node, "publish", source, path, ANY_DELETION)
+        assert "is waiting for confirmation" in rejection(node, "publish", source, path, "--max-delete=100%")
 
 
 @pytest.mark.parametrize("path", ["/app", "/", "/app/db"])
@@ -129,13 +129,13 @@ def test_a_reverted_publication_does_not_block_the_next_one(node, tmp_path, path
     raftctl.run(node, "publish", fill(tmp_path / "old", {"limit": "1", "gone": "1"}), "/app")
     source = fill(tmp_path / "new", {"limit": "2", "added/file": "2"})
     raftctl.run(node, "publish", CONFIRM, source, "/app")
-    advice = re.search(r"run raftctl (revert .*) ;", raftctl.refusal(node, "publish", source, path, ANY_DELETION))[1]
+    advice = re.search(r"run raftctl (revert .*) ;", raftctl.refusal(node, "publish", source, path, "--max-delete=100%"))[1]
     raftctl.run(node, *shlex.split(advice))
     with node.channel() as channel:
         assert values(channel) == {"limit": "1", "gone": "1"}
         before = everything(channel)
         assert raftctl.run(node, "publish", "--dry-run", source, path) and everything(channel) == before
-        raftctl.run(node, "publish", source, path, ANY_DELETION)
+        raftctl.run(node, "publish", source, path, "--max-delete=100%")
         assert not is_waiting(channel), "the old rollback would restore the removed file"
 
 

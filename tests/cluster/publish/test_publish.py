@@ -73,7 +73,7 @@ def test_a_file_replaces_a_directory_and_vice_versa(raftd, tmp_path, flags):
         for source, files in sources * 2:
             kv.put(channel, APP, b"its own")
             kv.put(channel, APP + b"a", b"behind it")
-            raftctl.run(node, "publish", source, "/app", publishing.ANY_DELETION)
+            raftctl.run(node, "publish", source, "/app", "--max-delete=100%")
             assert values(channel) == {"": "", **files}  # the marker stays, because the directory's attributes are bound to it
 
 
@@ -316,7 +316,7 @@ def test_a_confirmed_publication_stays(node, tmp_path, pass_deadline):
     made, other = fill(tmp_path / "made", {"limit": "1"}), fill(tmp_path / "other", {"x": "1"})
     published = raftctl.revision(raftctl.run(node, "publish", "--confirm", f"{CONFIRM_SECONDS}s", made, "/app"))
     for path in ("/app", "/", "/app/db", "/app/db/of/x"):
-        error = raftctl.refusal(node, "publish", other, path, publishing.ANY_DELETION)
+        error = raftctl.refusal(node, "publish", other, path, "--max-delete=100%")
         assert error.startswith(f"/app/: revision {published} is waiting for confirmation, ")
     assert "is waiting for confirmation" in raftctl.refusal(node, "publish", made, "/app"), "though it is there already"
     raftctl.run(node, "publish", other, "/apple/app")

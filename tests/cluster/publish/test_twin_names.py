@@ -79,7 +79,7 @@ def test_an_unconfirmed_publication_blocks_its_parent_but_not_its_sibling(node, 
     source = fill(tmp_path / "source", {"file": "1"})
     raftctl.run(node, "publish", source, f"/app/{name}", CONFIRM)
     raftctl.run(node, "publish", source, "/app/y")
-    assert "waiting for confirmation" in raftctl.refusal(node, "publish", source, "/app", publishing.ANY_DELETION)
+    assert "waiting for confirmation" in raftctl.refusal(node, "publish", source, "/app", "--max-delete=100%")
     assert "waiting for confirmation" in raftctl.refusal(node, "publish", source, f"/app/{name}/sub")
     assert len(kv.scan(node, b"\0pending:")) == 1
 
