@@ -177,7 +177,7 @@ def test_an_acl_that_cannot_be_kept_is_reported(node, publish, tmp_path):
 @pytest.mark.skipif(not shutil.which("rsync"), reason="no rsync")
 def test_chmod_gives_the_modes_of_rsync(node, tmp_path):
     source = fill(tmp_path / "source", {"open": "", "private/key": "", "run": ""})
-    shell("chmod 666 open; chmod 700 private; chmod 600 private/key; chmod 775 run; ln -s open link", source)
+    shell("chmod 664 open; chmod 700 private; chmod 600 private/key; chmod 775 run; ln -s open link", source)
     raftctl.run(node, "publish", source, "/app")
     for number, rules in enumerate(["D750,F640", "go-w", "F440", "a+rX", "Dg+s,ug+w,Fo-w,+X", "u=rwX,go=", "+w", "Fa-x,D+t", "D2775,F=r"]):
         subprocess.run(["rsync", "-rlp", f"--chmod={rules}", f"{source}/", tmp_path / f"rsync{number}"], check=True)

@@ -65,7 +65,7 @@ EDITS = {
     "new directory": lambda node: put(node, b"/app/new/", b""),
     "link": lambda node: raftctl.run(node, "put", "/app/limit", "web", "--link"),
     "deletion": lambda node: node.call(kv.DELETE, h2c.field(1, "/app/limit")),
-    "mode": lambda node: raftctl.run(node, "put", "/app/limit", "1", "--mode=0600"),
+    "mode": lambda node: raftctl.run(node, "put", "/app/limit", "1", "--mode=0604"),
 }
 
 

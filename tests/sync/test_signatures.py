@@ -264,7 +264,7 @@ def test_odd_paths_and_names_can_be_signed(node, publish, key, tmp_path, path):
     once(node, tmp_path / "sub", key.verify, path=f"{path}/sub")
     assert texts(tmp_path / "sub") == {"%empty": "marker", "%00": "nul", ".leases": "no view"}
     assert "would delete 4 of the 4" in raftctl.refusal(node, "publish", fill(tmp_path / "none", {}), path, key.sign, "--max-delete=3")
-    publish({}, key.sign, path=path)
+    publish({}, key.sign, "--max-delete=4", path=path)
     once(node, tmp_path / "empty", key.verify, path=path)
     assert not os.listdir(tmp_path / "empty")
 

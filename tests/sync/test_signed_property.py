@@ -35,8 +35,8 @@ class Round:
         files = {f"{parent}{name}": self.text() for parent in ("", "sub/") for name in rng.sample(NAMES, 3)}
         self.source = fill(home / "source", files | {"sub/target": self.text(), "sub/other": "short"})
         (self.source / "sub/link").symlink_to("other")
-        (self.source / "sub/empty").mkdir(rng.choice([0o700, 0o755]))
-        (self.source / "sub/other").chmod(rng.choice([0o600, 0o644, 0o755]))
+        (self.source / "sub/empty").mkdir(rng.choice([0o705, 0o755]))
+        (self.source / "sub/other").chmod(rng.choice([0o604, 0o644, 0o755]))
 
     def text(self):
         """It is longer than a digest."""
@@ -71,12 +71,13 @@ def content(r):
 
 def mode(r):
     with r.rewritten() as sub:
-        (sub / "target").chmod(0o644 ^ 1 << r.rng.choice([0, 1, 2, 3, 4, 5, 6, 7, 9]))
+        (sub / "target").chmod(0o644 ^ 1 << r.rng.choice([0, 2, 3, 4, 5, 6, 7, 9]))
 
 
 def directory_mode(r):
     with r.rewritten() as sub:
-        r.rng.choice([sub, sub.parent, sub / "empty"]).chmod(r.rng.choice([0o777, 0o1755, 0o750]))
+        directory = r.rng.choice([sub, sub.parent, sub / "empty"])
+        directory.chmod(directory.stat().st_mode ^ r.rng.choice([0o020, 0o1000]))
 
 
 def file_becomes_link(r):

@@ -235,7 +235,7 @@ def test_a_change_of_a_mode_alone_is_followed(node, publish, start, tmp_path):
     host = start(node, "host")
     for path, mode in (("limit", 0o600), ("limit", 0o640), (".", 0o700), (".", 0o750)):
         (tmp_path / "source" / path).chmod(mode)
-        raftctl.run(node, "publish", tmp_path / "source", "/app")
+        raftctl.run(node, "publish", tmp_path / "source", "/app", *["--chmod=Dgo-rx"] * (mode == 0o700))
         wait_until("the mode arrives", lambda: describe(host.dir) == describe(tmp_path / "source"))
 
 

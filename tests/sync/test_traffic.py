@@ -290,8 +290,8 @@ def change_at_random(node, rng, home):
         case "publish":
             source = fill(home / "source", {f"{path(2)}/file": "same" for _ in range(4)})
             for entry in sorted(source.rglob("*")):
-                entry.chmod(rng.choice([0o755, 0o700] if entry.is_dir() else [0o644, 0o600, 0o755]))
-            raftctl.run(node, "publish", source, f"/app/{path(1)}")
+                entry.chmod(rng.choice([0o755, 0o705] if entry.is_dir() else [0o644, 0o604, 0o755]))
+            raftctl.run(node, "publish", source, f"/app/{path(1)}", "--max-delete=100%")
         case "compact":
             compact(node)
 

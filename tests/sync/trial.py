@@ -55,9 +55,9 @@ def reshape(file, shape):
     """Changes the file's mode, or something beside it."""
     link, empty = file.with_name("link"), file.with_name("spool")
     if shape == draw.FILE_MODE:
-        file.chmod(file.stat().st_mode ^ 0o104)
+        file.chmod(file.stat().st_mode ^ 0o140)
     elif shape == draw.DIRECTORY_MODE:
-        file.parent.chmod(file.parent.stat().st_mode ^ 0o005)
+        file.parent.chmod(file.parent.stat().st_mode ^ (0o020 if file.parent.name == APP else 0o050))  # publish keeps PATH open
     elif shape == draw.LINK:
         target = "nowhere" if link.exists() else file.name
         link.unlink(missing_ok=True)

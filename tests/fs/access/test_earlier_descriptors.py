@@ -38,7 +38,7 @@ class App:
         self._source.chmod(directory_mode)
         (self._source / "f").write_bytes(content)
         (self._source / "f").chmod(mode)
-        return raftctl.revision(self.ctl("publish", self._source, self.path, *options))
+        return raftctl.revision(self.ctl("publish", self._source, self.path, f"--chmod=D{directory_mode:o},F{mode:o}", *options))
 
 
 @pytest.fixture

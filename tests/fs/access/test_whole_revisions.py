@@ -37,7 +37,7 @@ def publish(request, store, prefix, tmp_path):
     def run(content, mode):
         (tmp_path / "f").write_bytes(content)
         (tmp_path / "f").chmod(mode)
-        raftctl.run(store, "publish", tmp_path, f"{prefix}app")
+        raftctl.run(store, "publish", tmp_path, f"{prefix}app", f"--chmod=F{mode:o}")
 
     def write_in_place(content, mode):
         key = f"{prefix}app/f"

@@ -65,7 +65,7 @@ def test_a_mount_shows_the_published_directory(store, mount, prefix, tmp_path):
     (made / "dir" / "empty").rmdir()
     (made / "plain").unlink()
     (made / "plain").mkdir(0o755)
-    raftctl.run(store, "publish", made, f"{prefix}app")
+    raftctl.run(store, "publish", made, f"{prefix}app", "--chmod=o+rX")
     assert shape(mount.linearizable("app")) == shape(made)
     wait_until("caches know of it", lambda: shape(mount.at("app")) == shape(made))
 
@@ -171,7 +171,7 @@ def test_a_directory_with_a_value_in_its_marker_keeps_its_attributes(store, moun
     write(mount.at("app", "dir", "%empty"), b"old")
     (tmp_path / "made" / "dir").mkdir(parents=True)
     (tmp_path / "made" / "dir" / published).write_text("new")
-    raftctl.run(store.leader(), "publish", tmp_path / "made", prefix + "app")
+    raftctl.run(store.leader(), "publish", tmp_path / "made", prefix + "app", "--max-delete=1")
     assert os.listdir(mount.linearizable("app", "dir")) == [published]
     assert os.getxattr(mount.linearizable("app", "dir"), "user.team") == b"red"
 
@@ -248,6 +248,6 @@ def test_a_directory_with_a_value_in_its_marker_is_published_with_its_mode(store
     for mode in 0o700, 0o750, 0o755:
         (made / "dir").chmod(mode)
         assert f"mode    {prefix}app/dir/  {mode:04o}\n" in raftctl.run(store, "diff", "--brief", made, f"{prefix}app")
-        raftctl.run(store, "publish", made, f"{prefix}app")
+        raftctl.run(store, "publish", made, f"{prefix}app", *["--chmod=o+rX"] * (mode == 0o755))
         assert shape(mount.linearizable("app")) == shape(made)
     assert "nothing to change" in raftctl.run(store, "publish", made, f"{prefix}app")

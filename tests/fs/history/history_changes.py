@@ -197,7 +197,11 @@ class Changes:
         shutil.rmtree(self._source, ignore_errors=True)
         for name, data in files.items():
             self._write(self._source / name, 0, [data], self._random.choice(FILE_MODES))
-        subprocess.run(raftctl.command(self._cluster, "publish", self._source, PREFIX + directory), capture_output=True, check=True)
+        command = raftctl.command(self._cluster, "publish", self._source, PREFIX + directory, "--max-delete=100%")
+        done = subprocess.run(command, capture_output=True, check=False)
+        if b"would open" in done.stderr:
+            done = subprocess.run([*command, "--chmod=o+rX"], capture_output=True, check=False)
+        done.check_returncode()
 
     def publish(self, _, path):
         directory = os.path.dirname(path) or "b"

@@ -283,7 +283,8 @@ class Draw:
             entries[directory] = Entry(stat.S_IFDIR | self._choose([0o755, 0o777]), 0, 0, None)
             for name in self._choose(["a", "b", "ab"]):
                 entries[f"{directory}/{name}"] = Entry(stat.S_IFREG | self._choose(FILE_MODES), 0, 0, self._data() + name.encode())
-        self._oracle.publish(path, entries)
+        modes = {stat.S_IFMT(entry.mode): entry.mode for entry in entries.values()}  # --chmod has one for each type
+        self._oracle.publish(path, {name: entry._replace(mode=modes[stat.S_IFMT(entry.mode)]) for name, entry in entries.items()})
 
     def _compare(self):
         self._oracle.compare_mount(self._choose(self._machines))

@@ -610,7 +610,8 @@ class Oracle:
         source = self._local_path("source")
         for name, entry in entries.items():
             store_entry(source + name.removeprefix(path), entry)
-        self.site.publish(source, path)
+        rules = {f"{'D' if entry.content is None else 'F'}{stat.S_IMODE(entry.mode):o}" for entry in entries.values()}
+        self.site.publish(source, path, "--chmod=" + ",".join(sorted(rules)), "--max-delete=100%")
         shutil.rmtree(source)
         for name, old in reversed(self.tree.items()):
             is_below = name.startswith(f"{path}/") and name != f"{path}/{VALUE}"  # that key is `path` itself

@@ -153,10 +153,11 @@ class Site(contextlib.ExitStack):
     def delete(self, path):
         kv.delete(self._channel, key_of(path))
 
-    def publish(self, source, path):
+    def publish(self, source, path, *options):
         self.resume()
         login = ["--user=root"] if self._has_users else []
-        raftctl.run(self.node, "publish", *login, source, f"/{path}", environment={"ETCDCTL_PASSWORD": PASSWORD} if login else None)
+        environment = {"ETCDCTL_PASSWORD": PASSWORD} if login else None
+        raftctl.run(self.node, "publish", *login, source, f"/{path}", *options, environment=environment)
 
 
 def key_of(path):
