@@ -31,7 +31,7 @@ def node(raftd, tmp_path_factory):
 def test_a_suggested_command_can_be_pasted(node, tmp_path, name):
     source, path = fill(tmp_path / "source", {"file": "1"}), f"/app/{name}/"
     published = raftctl.run(node, "publish", CONFIRM, source, path).removesuffix("\n")
-    error = raftctl.refusal(node, "publish", source, "/app")
+    error = raftctl.refusal(node, "publish", source, "/app", "--max-delete=100%")
     try:
         for text in (published, error):
             assert text.isprintable()

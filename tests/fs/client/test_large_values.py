@@ -139,7 +139,7 @@ def change_many(store, keys, value):
     with tempfile.TemporaryDirectory() as directory:
         for name in MANY:
             write(os.path.join(directory, name.decode()), value + name)
-        raftctl.run(store.leader(), "publish", directory, f"{keys.prefix.decode()}app")
+        raftctl.run(store.leader(), "publish", directory, f"{keys.prefix.decode()}app", "--chmod=D700")
 
 
 def all_have(mount, value):

@@ -135,7 +135,7 @@ def test_a_mount_follows_a_large_publication(raftd_cluster, mount_on, prefix, tm
         for i in range(6000):
             (made / f"{i % 20}").mkdir(0o755, parents=True, exist_ok=True)
             (made / f"{i % 20}" / f"{i}").write_text(f"{version} {i}" * 100)
-            (made / f"{i % 20}" / f"{i}").chmod(0o600 if i % 3 == version else 0o644)
+            (made / f"{i % 20}" / f"{i}").chmod(0o604 if i % 3 == version else 0o644)
         os.symlink(f"{version}", made / f"link{version}")
         raftctl.run(raftd_cluster, "publish", made, f"{prefix}app")
         wait_until("caches know of it", lambda: shape(mount.at("app")) == shape(made))

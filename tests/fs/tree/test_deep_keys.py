@@ -141,7 +141,7 @@ def test_raftctl_publishes_over_the_key(node, keys, prefix, name, tmp_path):
     write(tmp_path / "file", b"1")
     keys.put(b"d/" + name, b"1")
     run(node, "publish", tmp_path, prefix, "--confirm", "1m", "--dry-run")
-    assert run(node, "publish", tmp_path, prefix).returncode == 0
+    assert run(node, "publish", tmp_path, prefix, "--max-delete=100%", "--chmod=D700").returncode == 0
     assert keys.get(b"file") == b"1" and not keys.get(b"d/" + name)
 
 
@@ -180,6 +180,6 @@ def test_raftctl_removes_many_keys_of_medium_depth(node, keys, prefix, tmp_path,
     keys.put_all(names)
     write(tmp_path / "file", b"1")
     received = received_bytes(node)
-    assert run(node, command, *((tmp_path,) if command == "publish" else ("--to", before)), prefix).returncode == 0
+    assert run(node, command, *(("--max-delete=100%", "--chmod=D700", tmp_path) if command == "publish" else ("--to", before)), prefix).returncode == 0
     assert received_bytes(node) - received < 150 * sum(map(len, names))
     assert not any(key.endswith(b"/f") for key in keys.all())

@@ -15,8 +15,8 @@ VIEWS = ["", ".linearizable"]
 CHANGES = {
     "mv": "mv app/old app/new",
     "rsync": "rsync -r --delete {source}/ app/",
-    "publish": "{raftctl} publish {source} {prefix}app",
-    "publish twice": "{raftctl} publish {source} {prefix}app; echo 2 >{source}/new; {raftctl} publish {source} {prefix}app --message=why",
+    "publish": "{raftctl} publish {source} {prefix}app --max-delete=1 --chmod=D700",
+    "publish twice": "{raftctl} publish {source} {prefix}app --max-delete=1 --chmod=D700; echo 2 >{source}/new; {raftctl} publish {source} {prefix}app --message=why",
 }
 
 
