@@ -1,19 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """What raftctl publish and diff read and delete: --git, --exclude, --exclude-from, --copy-unsafe-links and --max-delete."""
 
-import itertools
 import os
-import pty
 import random
 import re
 import shutil
 import signal
 import subprocess
 
-import kv
 import pytest
 import raftctl
-import servers
 import tiers
 from publish import publishing
 from publish.publishing import attempt, fill, stored
