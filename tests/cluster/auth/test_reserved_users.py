@@ -52,7 +52,7 @@ def test_a_rollback_runs_after_its_author_was_removed_and_names_it(store, tmp_pa
     (old / "secret").chmod(0o600)
     (old / "link").symlink_to("limit")
     raftctl.run(store.node, "publish", old, "/app", OWNER)
-    raftctl.run(store.node, "publish", CONFIRM, fill(tmp_path / "new", NEW), "/app", OWNER)
+    raftctl.run(store.node, "publish", CONFIRM, fill(tmp_path / "new", NEW), "/app", OWNER, "--chmod=o+rX")
     assert admin(store, "user", "remove", "owner").returncode == 0
     pass_deadline()
     wait_none_pending(store)
