@@ -155,20 +155,19 @@ static enum status start_keeper(const char *backup, const struct private_store *
 {
     int ends[2] = {-1, -1};
     pid_t pid = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) == 0 ? fork() : -1;
-    CLEANUP(close_cleanup) int own_fd = ends[0], keeper_fd = ends[1];
+    CLEANUP(close_cleanup) int keeper_fd = ends[1];
 
-    if (pid < 0) {
+    if (pid > 0) {
+        *ret_fd = ends[0];
+        return ST_OK;
+    }
+    if (pid < 0)
         error_set(ret_error, ST_IO, "cannot start a process for the backup: %s", strerror(errno));
-        remove_home(s);
-        return ST_IO;
-    }
-    if (pid == 0) {
-        close(own_fd);
+    close_cleanup(&ends[0]);
+    if (pid == 0)
         run_keeper(backup, s, keeper_fd);
-    }
-    *ret_fd = own_fd;
-    own_fd = -1;
-    return ST_OK;
+    remove_home(s);
+    return ST_IO;
 }
 
 static enum status wait_for_store(const struct private_store *s, int keeper_fd, struct error *ret_error)
