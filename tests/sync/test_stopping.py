@@ -4,7 +4,9 @@
 import contextlib
 import os
 import select
+import shlex
 import signal
+import sys
 
 import pytest
 from conftest import wait_states
@@ -54,6 +56,26 @@ def test_a_command_that_times_out_ends_with_its_own_session(node, publish, start
     host = start(node, "a", "--reload=test -e pid || setsid -w sh -c 'echo $$ >pid; exec sleep 1d'; true", "--exec-timeout=1h", clock=clock)
     has_ended = watch(host.home / "pid")
     wait_until("the command has ended", lambda: clock.advance(3600) or has_ended())
+
+
+SESSION = "setsid -w sh -c 'echo $$ >pid; exec sleep 1d'"
+STARTERS = {
+    "thread": f"{sys.executable} -S -c 'import os, sys, threading; threading.Thread(target=os.system, args=sys.argv[1:]).start()' {shlex.quote(SESSION)}",
+    "orphan": f"( ({SESSION}; true) & ); sleep 1d",
+    "many-siblings": f"for i in $(seq 300); do sleep 1d & done; {SESSION}",
+}
+
+
+@pytest.mark.parametrize("starter", STARTERS)
+@pytest.mark.parametrize("end", ["stop", "timeout"])
+def test_a_process_in_another_session_ends_wherever_the_command_has_started_it(node, publish, start, watch, clock, starter, end):
+    publish({"limit": "1"})
+    host = start(node, "a", f"--reload=test -e pid || {{ {STARTERS[starter]}; }}", "--exec-timeout=1h", clock=clock)
+    has_ended = watch(host.home / "pid")
+    if end == "stop":
+        host.close()
+        assert has_ended()
+    wait_until("the process has ended", lambda: clock.advance(3600) or has_ended())
 
 
 def test_a_daemon_of_a_finished_reload_outlives_a_running_health_command(node, publish, start, watch):

@@ -9,8 +9,8 @@
 #include <sys/types.h>
 
 /*
- * Sends SIGTERM to the process group of the child `leader`, and to the groups that its descendants lead, as timeout(1) does. Blocks until they
- * are empty, and kills them after 10 seconds. It reaps all children that have ended. Safe in a signal handler.
+ * Sends SIGTERM to the process group of the child `leader`, and to the groups of all descendants of its processes, such as the group of
+ * timeout(1). Blocks until they are empty, and kills them after 10 seconds. It reaps all children that have ended. Safe in a signal handler.
  */
 void process_tree_end(pid_t leader);
 /* Sends SIGKILL to the same groups. It neither waits nor reaps. */
