@@ -318,11 +318,11 @@ def test_rendered_output_is_checked_and_installed_with_its_modes(node, publish, 
     value.write_text("b")
     host.process.send_signal(signal.SIGHUP)
     host.wait_for({"limit": "1b"})
-    with pytest.raises(AssertionError, match="check failed with exit status 1: brokenb"):
+    with pytest.raises(AssertionError, match="check failed with exit status 1; its messages are in the log of the host"):
         publish({"limit": "broken"}, "--wait")
     with pytest.raises(AssertionError, match="render failed with exit status 1; its messages are in the log of the host; rolled back"):
         publish({"limit": "secret"}, "--wait")
-    assert "secret\n" in host.log() and reloads(host) == 2
+    assert "brokenb" in host.log() and "secret\n" in host.log() and reloads(host) == 2
 
     host.close()
     node.kill9()

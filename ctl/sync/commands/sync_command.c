@@ -230,6 +230,7 @@ static enum status check_and_sync(struct command_call *call, struct error *ret_e
                                      .state_dir = conf->state_dir,
                                      .is_in_place = conf->is_in_place,
                                      .is_forced = conf->is_forced,
+                                     .has_render = *conf->render != 0,
                                      .chmod = {conf->chmod, umask(0)}};
     char host_name[HOST_NAME_MAX + 1] = "";
     const char *host = *conf->name ? conf->name : host_name;

@@ -13,8 +13,9 @@ int64_t health_due_ns(const struct health_check *h, const struct mirror *m)
 
 bool health_run(struct health_check *h, struct mirror *m, bool is_after_reload)
 {
-    const struct hook_call call = {.dir = mirror_dir(m), .rev = m->current.rev, .log = HEALTH_OUTPUT};
     enum health old = h->result;
+    const struct hook_call call = {
+        .dir = mirror_dir(m), .rev = m->current.rev, .log = HEALTH_OUTPUT, .is_failure_logged = old == HEALTH_FAILING && !is_after_reload};
     bool was_provisional = h->is_provisional;
     int64_t now_ns = clock_monotonic_ns();
 

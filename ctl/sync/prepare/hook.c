@@ -15,10 +15,12 @@
 #include "common/array.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/log.h"
 #include "common/mem.h"
 #include "ctl/sync/prepare/process_tree.h"
 
 #define OUTPUT_TAIL_BYTES 500 /* fits into an error message, together with the host's name */
+#define LOGGED_TAIL_BYTES 8192
 #define EXIT_CANNOT_RUN 126
 #define OWN_VARIABLES_MAX 5
 #define DEFAULT_SEARCH_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -246,16 +248,26 @@ static bool wait_for_exit(const struct hook *h, const struct loop_yield *yield, 
     return is_in_time;
 }
 
+/* Reads the last `size` bytes of the output. *ret_is_cut says whether there is more before them. */
+static struct slice read_tail(int fd, char *tail, size_t size, bool *ret_is_cut)
+{
+    struct stat s;
+    off_t start = fstat(fd, &s) == 0 && s.st_size > (off_t)size ? s.st_size - (off_t)size : 0;
+    ssize_t n = pread(fd, tail, size, start);
+
+    *ret_is_cut = start > 0;
+    return slice_of(tail, n > 0 ? (size_t)n : 0);
+}
+
 /* Appends ": " and the end of the output as one line, if there is any. */
 static void append_output(int fd, struct buf *out)
 {
     char tail[OUTPUT_TAIL_BYTES];
-    struct stat s;
-    off_t start = fstat(fd, &s) == 0 && s.st_size > OUTPUT_TAIL_BYTES ? s.st_size - OUTPUT_TAIL_BYTES : 0;
-    ssize_t n = pread(fd, tail, sizeof tail, start);
-    const char *separator = start ? ": ..." : ": ";
+    bool is_cut;
+    struct slice rest = read_tail(fd, tail, sizeof tail, &is_cut);
+    const char *separator = is_cut ? ": ..." : ": ";
 
-    for (struct slice rest = slice_of(tail, n > 0 ? (size_t)n : 0); rest.len;) {
+    while (rest.len) {
         struct slice line = slice_trim(slice_cut_at(&rest, '\n'));
         if (!line.len)
             continue;
@@ -264,6 +276,26 @@ static void append_output(int fd, struct buf *out)
     }
 }
 
+static void log_output(const struct hook *h, int fd)
+{
+    char tail[LOGGED_TAIL_BYTES];
+    bool is_cut;
+    struct slice rest = read_tail(fd, tail, sizeof tail, &is_cut);
+
+    for (; rest.len; is_cut = false) {
+        struct slice line = slice_cut_at(&rest, '\n');
+        if (slice_trim(line).len)
+            log_warning("sync.command_output", "%s: %s%.*s", h->name, is_cut ? "..." : "", (int)line.len, (const char *)line.data);
+    }
+}
+
+/* Rendered files can have secrets, which the store must not get. They stay in DIR for a while after --render is dropped. */
+static bool may_quote_rendered(const struct mirror *m)
+{
+    return m->options.has_render || m->current.source.len || (m->machine.phase != PHASE_IDLE && m->next.source.len);
+}
+
+/* The error becomes part of the report. It quotes output_fd, unless that is -1. */
 static enum status fail(const struct hook *h, bool is_in_time, int status, int output_fd, struct error *ret_error)
 {
     CLEANUP(buf_fini) struct buf text = {0};
@@ -302,7 +334,13 @@ static enum status spawn_and_wait(const struct hook *h, struct mirror *m, const 
         return error_set(ret_error, ST_IO, "cannot start the %s: %s", h->name, strerror(errno));
     is_in_time = wait_for_exit(h, &m->yield, pid, &status);
     running_pid = 0;
-    return !is_in_time || status ? fail(h, is_in_time, status, fd, ret_error) : ST_OK;
+    if (is_in_time && !status)
+        return ST_OK;
+    if (!may_quote_rendered(m))
+        return fail(h, is_in_time, status, fd, ret_error);
+    if (fd >= 0 && !call->is_failure_logged)
+        log_output(h, fd);
+    return fail(h, is_in_time, status, -1, ret_error);
 }
 
 enum status hook_run(const struct hook *h, struct mirror *m, const struct hook_call *call, struct error *ret_error)

@@ -14,13 +14,17 @@ struct hook {
 struct hook_call {
     const char *dir; /* of the version */
     int64_t rev;
-    bool runs_in_dir;    /* otherwise it runs in sync's working directory */
-    const char *output;  /* the directory for a render command, whose messages go only to standard error; otherwise NULL */
-    const char *log;     /* the file of the state directory for its messages; NULL: MIRROR_OUTPUT */
-    struct slice mounts; /* to bind in a mount namespace of the command: sources and targets in turn, each with a NUL */
+    bool runs_in_dir;       /* otherwise it runs in sync's working directory */
+    const char *output;     /* the directory for a render command, whose messages go only to standard error; otherwise NULL */
+    const char *log;        /* the file of the state directory for its messages; NULL: MIRROR_OUTPUT */
+    struct slice mounts;    /* to bind in a mount namespace of the command: sources and targets in turn, each with a NUL */
+    bool is_failure_logged; /* the last run has failed on the same files, so the log needs no more of its messages */
 };
 
-/* Runs the command and waits. After a failure, the error has the end of its output. At the timeout its process group is killed. */
+/*
+ * Runs the command and waits. After a failure, the error has the end of its output. If the files are rendered, the log gets that instead.
+ * At the timeout, the command is killed with its descendants.
+ */
 enum status hook_run(const struct hook *h, struct mirror *m, const struct hook_call *call, struct error *ret_error) MUST_CHECK;
 /* Returns whether this process may give a command a mount namespace. */
 bool hook_can_mount(struct mirror *m);

@@ -30,7 +30,7 @@ struct mirror_options {
     const char *target;
     const char *state_dir; /* empty: the state directory is beside the target, or inside it */
     struct slice prefix;   /* PATH with a final '/' */
-    bool is_in_place, is_forced;
+    bool is_in_place, is_forced, has_render;
     struct owner owner;
     struct chmod_rules chmod;
 };
