@@ -93,6 +93,7 @@ enum {
     PB_SYNC_ENTRY_RIGHTS = 12,
     PB_SYNC_ENTRY_REVOKED = 13,
     PB_SYNC_ENTRY_ORIGINAL = 14,
+    PB_SYNC_ENTRY_DENIED = 15,
 };
 
 /* SyncManifest */

@@ -390,6 +390,7 @@ void manifest_encode(const struct manifest *m, struct buf *out)
         wire_uint(out, PB_SYNC_ENTRY_RIGHTS, e->rights);
         wire_uint(out, PB_SYNC_ENTRY_REVOKED, e->revoked);
         wire_uint(out, PB_SYNC_ENTRY_ORIGINAL, e->original);
+        wire_uint(out, PB_SYNC_ENTRY_DENIED, e->denied);
         wire_close(out, opened);
     }
     wire_uint(out, PB_SYNC_MANIFEST_LAYOUT, m->layout);
@@ -463,6 +464,7 @@ static void copy_stored(struct manifest *m, const Raftfs__SyncManifest *stored)
         e->identity = (struct file_identity){.inode = s->inode, .size = s->size, .mtime_ns = s->mtime_ns, .ctime_ns = s->ctime_ns};
         e->is_shared = s->shared;
         e->withheld = s->withheld & ACCESSPERMS;
+        e->denied = s->denied & e->withheld;
         e->revoked = s->revoked & S_IRWXG;
         e->rights = s->rights;
         e->original = s->original;

@@ -39,7 +39,8 @@ struct local_change {
 struct manifest_entry {
     const char *path;  /* relative; no component of it is "..", or a symbolic link of the manifest */
     mode_t mode;       /* including the file type */
-    mode_t withheld;   /* the bits that a default ACL took from the mode when the local entry was first created */
+    mode_t withheld;   /* the bits that a default ACL took from the mode when the local entry was first created, and `denied` */
+    mode_t denied;     /* the bits that the local entry must not get, because it has replaced a private one */
     mode_t revoked;    /* the group bits that a narrower mode took from the owning group in the ACL */
     uint32_t original; /* the number under which the foreign entry that it displaced is kept (mirror_number_name); 0: none */
     int64_t mod_rev, mod_time_ns;
