@@ -149,6 +149,7 @@ libctl_a_SOURCES = \
 	ctl/sync/prepare/changes.c ctl/sync/prepare/changes.h \
 	ctl/sync/prepare/check.c ctl/sync/prepare/check.h \
 	ctl/sync/prepare/hook.c ctl/sync/prepare/hook.h \
+	ctl/sync/prepare/private_modes.c ctl/sync/prepare/private_modes.h \
 	ctl/sync/prepare/process_tree.c ctl/sync/prepare/process_tree.h \
 	ctl/sync/prepare/render.c ctl/sync/prepare/render.h \
 	ctl/sync/state/kept_tree.c ctl/sync/state/kept_tree.h \

@@ -12,6 +12,7 @@
 #include "common/mem.h"
 #include "ctl/sync/prepare/changes.h"
 #include "ctl/sync/prepare/check.h"
+#include "ctl/sync/prepare/private_modes.h"
 #include "ctl/sync/switch/install.h"
 #include "ctl/sync/switch/retime.h"
 #include "ctl/sync/prepare/render.h"
@@ -19,7 +20,6 @@
 #include "ctl/sync/switch/switch.h"
 
 #define LOCK_TIMEOUTS 4 /* the holder runs a check and at most two reloads */
-#define WARNINGS_MAX 10
 
 static bool create_dir(struct mirror *m, mode_t mode)
 {
@@ -112,23 +112,6 @@ static enum status check_version(struct mirror *m, struct manifest *plan, const 
             manifest_adopt(&plan->entries[i], kept);
     }
     return ST_OK;
-}
-
-/* A package or an administrator may have had a reason for the narrower mode. */
-static void warn_of_wider_modes(struct mirror *m, const struct manifest *plan)
-{
-    unsigned count = 0;
-
-    for (const struct manifest_entry *e = plan->entries; e < plan->entries + plan->count && count < WARNINGS_MAX; e++) {
-        const struct manifest_entry *old = manifest_find(&m->current, e->path);
-        if ((old && !old->is_shared) || e->is_shared || (e->found.mode & S_IFMT) != (e->mode & S_IFMT) ||
-            !(e->mode & ~e->found.mode & (S_IRWXG | S_IRWXO)))
-            continue;
-        log_warning("sync.mode_widened",
-                    "the published mode is wider than the one it replaces; --chmod can narrow it dir=\"%s\" path=\"%s\" old=%04o new=%04o",
-                    mirror_dir(m), e->path, e->found.mode & ALLPERMS, e->mode & ALLPERMS);
-        count++;
-    }
 }
 
 /* A sync of one file, or into directories that exist already, sets the mode of no directory. */
@@ -250,7 +233,7 @@ static enum status install_plan(struct build *b, enum deploy_mode mode, const st
         RETURN_IF_ERROR(relabel(b, ret_error));
         return install_resume(m, reload, ret_error);
     }
-    warn_of_wider_modes(m, b->plan);
+    private_modes_log(m, b->plan);
     warn_of_blocked_directory(m, b->plan);
     if (*check->command)
         retime_checked(m, b->plan);
@@ -272,6 +255,7 @@ static enum status build_and_install(struct build *b, enum deploy_mode mode, boo
     bool is_rewound = false;
 
     RETURN_IF_ERROR(inspect(m, b->plan, ret_error));
+    private_modes_plan(m, b->plan);
     b->plan->dir = m->current.count || !had_dir ? m->current.dir : b->plan->entries[0].found;
     if (!is_same_rollout(b) && mode != DEPLOY_RETURN && mode != DEPLOY_CHECK_ONLY)
         RETURN_IF_ERROR(rewind_drop(m, ret_error));

@@ -55,7 +55,7 @@ static const struct manifest_entry *find_old(const struct build *b, const struct
 {
     const struct manifest_entry *old = manifest_find(b->old, e->path);
 
-    return old && old->is_intact && old->is_shared == e->is_shared && (e->is_shared || old->mode == e->mode) ? old : NULL;
+    return old && old->is_intact && old->is_shared == e->is_shared && (e->is_shared || changes_have_same_mode(old, e)) ? old : NULL;
 }
 
 /* A restore reuses revisions. Commit times distinguish them, but a key that etcd wrote has none. */
@@ -122,6 +122,12 @@ static struct owner find_wanted_owner(const struct builder *w, const struct mani
     return w->build->is_source || e->is_shared ? (struct owner){NO_UID, NO_GID} : w->mirror->options.owner;
 }
 
+/* A copy that is only the source of a later build must show that build the published mode. */
+static mode_t find_initial_mode(const struct builder *w, const struct manifest_entry *e)
+{
+    return (w->build->is_source ? e->mode : e->mode & ~e->denied) & ALLPERMS;
+}
+
 /* Gives the new entry the owner, the rights and the set-group-ID bit of the one at `from`, which it replaces or stands in for. */
 static bool inherit(struct builder *w, struct manifest_entry *e, struct place from, struct place to)
 {
@@ -140,12 +146,12 @@ static bool inherit(struct builder *w, struct manifest_entry *e, struct place fr
     has_rights = keeps_access ? rights_copy_inherited(from, to) : rights_copy(from, to);
     if ((!has_rights && !warn_if_refused(w, "ACL or security label", e)) || fstatat(to.dir_fd, to.name, &s, AT_SYMLINK_NOFOLLOW) < 0)
         return false;
-    e->withheld = old && !e->is_shared ? old->withheld : 0;
+    e->withheld = e->denied | (old && !e->is_shared ? old->withheld & ~old->denied : 0);
     e->revoked = old && !e->is_shared ? old->revoked : 0;
     mode &= ~e->withheld;
-    if (has_rights && old && old->mode == e->mode && old->rights & RIGHTS_HAS_ACL) /* the mask is part of the ACL */
+    if (has_rights && old && changes_have_same_mode(old, e) && old->rights & RIGHTS_HAS_ACL) /* the mask is part of the ACL */
         mode = (mode & ~(mode_t)S_IRWXG) | (e->found.mode & S_IRWXG);
-    if ((s.st_mode != mode || (e->revoked && old->mode != e->mode)) && !S_ISLNK(mode) && !keeps_access &&
+    if ((s.st_mode != mode || (e->revoked && !changes_have_same_mode(old, e))) && !S_ISLNK(mode) && !keeps_access &&
         (!rights_chmod(to, mode, &e->revoked) || fstatat(to.dir_fd, to.name, &s, AT_SYMLINK_NOFOLLOW) < 0))
         return false;
     errno = EPERM;
@@ -166,7 +172,7 @@ static bool set_access(struct builder *w, struct manifest_entry *e, const char *
         return false;
     if (e->mode & S_ISGID & ~s.st_mode && fchmodat(w->fd, path, (s.st_mode & ALLPERMS) | S_ISGID, 0) < 0)
         return false;
-    e->withheld = e->mode & ~s.st_mode & ACCESSPERMS;
+    e->withheld = e->denied | (e->mode & ~s.st_mode & ACCESSPERMS);
     e->revoked = 0;
     if (s.st_mode & S_ISGID && w->build->plan->entries[0].is_shared && !rights_keep_set_gid(s.st_gid)) {
         errno = EPERM; /* a switch in place sets the mode of a new directory */
@@ -223,7 +229,7 @@ static enum status create_file(struct builder *w, struct manifest_entry *e, cons
 {
     const struct manifest_entry *same = find_same_value(w->build, e);
     bool needs_flush = !(same && w->build->plan->entries[0].is_shared), is_written;
-    CLEANUP(close_cleanup) int fd = openat(w->fd, path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, e->mode & ALLPERMS);
+    CLEANUP(close_cleanup) int fd = openat(w->fd, path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, find_initial_mode(w, e));
 
     if (fd < 0)
         return fail(w, "create", e);
@@ -283,7 +289,7 @@ static bool create_root(struct builder *w)
     CLEANUP(close_cleanup) int fd = -1;
 
     if (w->build->is_source || replaces(root))
-        return mkdirat(m->state_fd, w->name, root->mode & ALLPERMS) == 0;
+        return mkdirat(m->state_fd, w->name, find_initial_mode(w, root)) == 0;
     if (stat(buf_text(&m->parent), &s) < 0)
         return false;
     parent.found = (struct file_access){s.st_mode, s.st_uid, s.st_gid};
@@ -292,13 +298,13 @@ static bool create_root(struct builder *w)
     if (!inherit(w, &parent, (struct place){AT_FDCWD, buf_text(&m->parent)}, (struct place){m->state_fd, STAND_IN}))
         return false;
     fd = walk_open_dir(m->state_fd, STAND_IN);
-    return fd >= 0 && mkdirat(fd, name, root->mode & ALLPERMS) == 0 && renameat(fd, name, m->state_fd, w->name) == 0;
+    return fd >= 0 && mkdirat(fd, name, find_initial_mode(w, root)) == 0 && renameat(fd, name, m->state_fd, w->name) == 0;
 }
 
 static enum status create_dir(struct builder *w, struct manifest_entry *e)
 {
     loop_yield_if_due(&w->mirror->yield);
-    if (e != w->build->plan->entries && mkdirat(w->fd, e->path, e->mode & ALLPERMS) < 0)
+    if (e != w->build->plan->entries && mkdirat(w->fd, e->path, find_initial_mode(w, e)) < 0)
         return fail(w, "create", e);
     return finish_entry(w, e, e->path);
 }
@@ -543,6 +549,7 @@ static void list_present(struct mirror *m, int dir_fd, bool is_spare, struct man
             if (e->is_intact && file_identity_matches(&e->identity, &s))
                 manifest_adopt(copy, e);
             copy->identity = file_identity_of(&s);
+            copy->denied = e->denied;
             if (is_spare)
                 copy->found = e->found;
         }

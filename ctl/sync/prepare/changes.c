@@ -7,6 +7,11 @@ static bool is_own(const struct manifest_entry *old)
     return old && !old->is_shared && old->found.mode && S_ISDIR(old->found.mode) == S_ISDIR(old->mode);
 }
 
+bool changes_have_same_mode(const struct manifest_entry *a, const struct manifest_entry *b)
+{
+    return a->mode == b->mode && a->denied == b->denied;
+}
+
 void changes_mark_shared(const struct manifest *current, struct manifest *next)
 {
     for (size_t i = 0; i < next->count; i++) {
@@ -21,7 +26,7 @@ const struct manifest_entry *changes_find_kept(const struct manifest *current, c
 
     if (!old || !old->is_intact || old->is_shared != e->is_shared)
         return NULL;
-    return e->is_shared || (old->mode == e->mode && memcmp(old->sha256, e->sha256, sizeof e->sha256) == 0) ? old : NULL;
+    return e->is_shared || (changes_have_same_mode(old, e) && memcmp(old->sha256, e->sha256, sizeof e->sha256) == 0) ? old : NULL;
 }
 
 static void add(struct manifest *next, const struct manifest_entry *e, enum change_kind kind, bool is_foreign)

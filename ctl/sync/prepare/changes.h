@@ -5,6 +5,8 @@
 
 #include "ctl/tree/manifest.h"
 
+/* Returns whether two entries have the same mode, and withhold the same part of it to stay private (private_modes.h). */
+bool changes_have_same_mode(const struct manifest_entry *a, const struct manifest_entry *b);
 /* Marks the directories of `next` that exist without sync having created them. */
 void changes_mark_shared(const struct manifest *current, struct manifest *next);
 /* Returns the entry of `current` that can stay for `e`, or NULL. */

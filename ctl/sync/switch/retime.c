@@ -10,6 +10,7 @@
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/log.h"
+#include "ctl/sync/prepare/changes.h"
 
 #define TICK_MAX_NS (2 * NS_PER_S) /* of the clock for file times, on the coarsest file system */
 #define WAITS_MAX 4                /* for one file; a coarse clock can need several */
@@ -287,7 +288,7 @@ static bool has_right_time(const struct retime *r, const struct manifest_entry *
         return !e->found.mode && own_ns >= find_earliest_ns(r, r->is_return, own_ns, 0);
     if (!old->is_intact)
         return false;
-    if (memcmp(old->sha256, e->sha256, sizeof e->sha256) == 0 && old->mode == e->mode)
+    if (memcmp(old->sha256, e->sha256, sizeof e->sha256) == 0 && changes_have_same_mode(old, e))
         return true;
     return own_ns > old->identity.mtime_ns && own_ns >= find_earliest_ns(r, r->is_return, own_ns, old->identity.mtime_ns);
 }
