@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A service that compares whole seconds sees each return, and the change that follows it. No other change waits for the next second."""
+"""A service that compares whole seconds sees each return, the change that follows it, and each change of equal size. No other one waits."""
 
+import os
 import subprocess
 import sys
+import time
 
 import preload
 import pytest
@@ -143,11 +145,58 @@ def test_a_file_that_is_added_again_after_a_return_has_removed_it(node, publish,
     host.assert_ends_with("new", "fix")
 
 
+def set_next_second(*files):
+    """The time is ahead, so that a change that does not wait falls into its second."""
+    second = int(time.time()) + 1
+    for file in files:
+        os.utime(file, (second, second))
+    return second
+
+
+@pytest.mark.parametrize("mode", tiers.variants(["exchange", "in-place"], ["in-place"]))
+def test_python_runs_the_second_of_two_changes_of_equal_size(node, publish, tmp_path, mode):
+    app, ports = tmp_path / "app", tmp_path / "ports"
+    python = f"cd {app} && {sys.executable} -S -X pycache_prefix={tmp_path}/cache -c 'import settings; print(settings.PORT)' >>{ports}"
+    publish({"settings.py": "PORT = 8080\n"})
+    once(node, app, *MODES[mode])
+    publish({"settings.py": "PORT = 8081\n"})
+    set_next_second(app / "settings.py")
+    subprocess.run(python, shell=True, check=True)
+    once(node, app, *MODES[mode], f"--reload={python}")
+    assert ports.read_text().split() == ["8080", "8081"]
+
+
+def test_the_check_finds_a_change_of_equal_size_in_a_later_second(node, publish, tmp_path):
+    publish({"limit": "1"})
+    once(node, tmp_path / "app")
+    publish({"limit": "2"})
+    once(node, tmp_path / "app", f"--check=test $(stat -c %Y limit) -gt {set_next_second(tmp_path / 'app/limit')}")
+
+
+@pytest.mark.parametrize("mode", tiers.variants(["exchange", "in-place", "render"], ["exchange"]))
+def test_many_changes_of_equal_size_share_one_wait(node, publish, tmp_path, mode):
+    """A wait for each file would give each its own second."""
+    names = [f"file{number}" for number in range(tiers.size(100, 1000))]
+    publish(dict.fromkeys(names, "1"))
+    once(node, app := tmp_path / "app", *MODES[mode])
+    publish(dict.fromkeys(names, "2"))
+    second = set_next_second(*app.iterdir())
+    once(node, app, *MODES[mode])
+    seconds = {int(file.stat().st_mtime) for file in app.iterdir()}
+    assert min(seconds) > second and len(seconds) < len(names) / 2
+
+
 @pytest.mark.parametrize("mode", tiers.variants(MODES, ["exchange", "check"]))
 def test_no_other_change_waits(node, publish, library, tmp_path, mode):
+    def update(text, *options):
+        publish({"limit": text, f"added{len(text)}": ""}, *options)
+        done = subprocess.run(command, env=preload.add(library, {}), capture_output=True, text=True, check=True)
+        assert "applied" in done.stdout and "sleep" not in done.stderr
+
     host = Host(node, tmp_path, mode)
     command = raftctl.command(node, "sync", host.path, host.target, "--once", "--repair", *host.options)
-    for number in range(4):
-        publish({"limit": str(number), f"added{number}": ""})
-        done = subprocess.run(command, env=preload.add(library, {}), capture_output=True, text=True, check=True)
-        assert "sleep" not in done.stderr
+    for size in range(1, 5):
+        update("1" * size)
+    update("1111", "--chmod=F755")
+    os.utime(tmp_path / "app/limit", (int(time.time()) - 2,) * 2)
+    update("2222")

@@ -101,6 +101,7 @@ static enum status check_version(struct mirror *m, struct manifest *plan, const 
     if (mirror_is_shared(m))
         RETURN_IF_ERROR(in_place_prepare(m, plan, ret_error));
     if (*check->command) {
+        retime_for_check(m, plan);
         RETURN_IF_ERROR(check_run(check, m, plan, ret_error));
         RETURN_IF_ERROR(inspect(m, plan, ret_error)); /* DIR may have changed meanwhile */
         if (mirror_is_shared(m))

@@ -87,11 +87,11 @@ static bool is_repaired(const struct mirror *m, const char *path)
  * Returns the earliest time for a changed file that has the time own_ns. If it replaces nothing, live_ns is 0. A file that returns can then
  * follow one that an earlier version has deleted, and that one was older than the manifest.
  */
-static int64_t find_earliest_ns(const struct retime *r, bool is_returning, int64_t own_ns, int64_t live_ns)
+static int64_t find_earliest_ns(const struct retime *r, bool needs_later, int64_t own_ns, int64_t live_ns)
 {
     int64_t replaced_ns;
 
-    if (!is_returning)
+    if (!needs_later)
         return r->earliest_ns;
     replaced_ns = live_ns ? live_ns : mirror_get_time_ns(r->mirror, MIRROR_MANIFEST);
     if (replaced_ns < r->earliest_ns || replaced_ns > own_ns + TICK_MAX_NS)
@@ -132,16 +132,37 @@ static bool find_digest(struct retime *r, const struct found *f, uint8_t ret_sha
     return walk_hash(f->place, f->stat.st_mode, &r->mirror->yield, ret_sha256);
 }
 
-static bool is_unchanged(struct retime *r, const struct found *incoming, const struct found *live)
+static bool has_same_contents(struct retime *r, const struct found *incoming, const struct found *live)
 {
-    const struct stat *a = &incoming->stat, *b = &live->stat;
     uint8_t incoming_sha256[DIGEST_SHA256_BYTES], live_sha256[DIGEST_SHA256_BYTES];
 
-    if (a->st_mode != b->st_mode || a->st_uid != b->st_uid || a->st_gid != b->st_gid || a->st_size != b->st_size)
+    if (incoming->stat.st_size != live->stat.st_size)
         return false;
     if (!find_digest(r, incoming, incoming_sha256) || !find_digest(r, live, live_sha256))
         return get_time_ns(incoming) == get_time_ns(live); /* the mode may deny sync itself */
     return memcmp(incoming_sha256, live_sha256, sizeof live_sha256) == 0;
+}
+
+static bool is_unchanged(struct retime *r, const struct found *incoming, const struct found *live)
+{
+    const struct stat *a = &incoming->stat, *b = &live->stat;
+
+    return a->st_mode == b->st_mode && a->st_uid == b->st_uid && a->st_gid == b->st_gid && has_same_contents(r, incoming, live);
+}
+
+/* Returns whether a program that compares sizes and whole seconds would take the incoming file for the live one. */
+static bool looks_unchanged(struct file_identity incoming, struct file_identity live)
+{
+    return incoming.size == live.size && incoming.mtime_ns < next_second_ns(live.mtime_ns);
+}
+
+static bool needs_later_second(struct retime *r, const struct found *incoming, const struct found *live)
+{
+    if (r->is_return || (live->stat.st_mode && is_repaired(r->mirror, buf_text(&r->path))))
+        return true;
+    if (!S_ISREG(incoming->stat.st_mode) || !S_ISREG(live->stat.st_mode))
+        return false;
+    return looks_unchanged(file_identity_of(&incoming->stat), file_identity_of(&live->stat)) && !has_same_contents(r, incoming, live);
 }
 
 /* A scan checks only the time of a file that it may not read. The change time stays outdated, so the next scan reads any other file. */
@@ -190,8 +211,7 @@ static void retime_file(struct retime *r, struct found *incoming, const struct f
         if (!needs_live_time(incoming, live_ns) || !set_time(incoming, live_ns))
             return;
     } else if (set_current_time(incoming)) {
-        bool is_returning = r->is_return || (live_ns && is_repaired(r->mirror, buf_text(&r->path)));
-        wait_for_time(r, incoming, find_earliest_ns(r, is_returning, get_time_ns(incoming), live_ns));
+        wait_for_time(r, incoming, find_earliest_ns(r, needs_later_second(r, incoming, live), get_time_ns(incoming), live_ns));
         break_tie(incoming, live_ns);
     } else {
         warn_of_old_time(r);
@@ -278,6 +298,14 @@ void retime_tree(struct mirror *m, struct manifest *manifest, const char *stored
     retime_end(&r);
 }
 
+/* Returns whether `e` has new contents that its size and its second would hide. */
+static bool is_hidden_change(const struct manifest_entry *old, const struct manifest_entry *e)
+{
+    if (!old || !S_ISREG(old->mode) || !S_ISREG(e->mode))
+        return false;
+    return looks_unchanged(e->identity, old->identity) && memcmp(old->sha256, e->sha256, sizeof e->sha256) != 0;
+}
+
 /* The live file may have been edited during the check, after the build has copied it with its time. */
 static bool has_right_time(const struct retime *r, const struct manifest_entry *e)
 {
@@ -286,7 +314,7 @@ static bool has_right_time(const struct retime *r, const struct manifest_entry *
 
     if (!old)
         return !e->found.mode && own_ns >= find_earliest_ns(r, r->is_return, own_ns, 0);
-    if (!old->is_intact)
+    if (!old->is_intact || is_hidden_change(old, e))
         return false;
     if (memcmp(old->sha256, e->sha256, sizeof e->sha256) == 0 && changes_have_same_mode(old, e))
         return true;
@@ -309,25 +337,42 @@ void retime_build(struct mirror *m)
     retime_end(&r);
 }
 
-void retime_checked(struct mirror *m, struct manifest *plan)
+/* Gives a file of the plan in build/ the current time, but none before earliest_ns, if it is still as the build has left it. */
+static void touch_built(struct retime *r, struct manifest_entry *e, int64_t earliest_ns)
 {
     CLEANUP(buf_fini) struct buf stored = {0};
-    struct retime r;
+    struct found f;
 
-    retime_begin(&r, m, plan);
+    buf_printf(&stored, MIRROR_BUILD "/%s", e->path);
+    f = find((struct place){r->mirror->state_fd, buf_text(&stored)});
+    if (!f.stat.st_mode || !file_identity_matches(&e->identity, &f.stat) || !set_current_time(&f))
+        return;
+    wait_for_time(r, &f, earliest_ns);
+    e->identity = file_identity_of(&f.stat);
+    if (mirror_is_shared(r->mirror)) /* the recovery of a switch in place recognizes the file in DIR by this time */
+        flush_time(r, &f);
+}
+
+void retime_for_check(struct mirror *m, struct manifest *plan)
+{
+    struct retime r = {.mirror = m, .manifest = plan};
+
     for (struct manifest_entry *e = plan->entries; e < plan->entries + plan->count; e++) {
         const struct manifest_entry *old = manifest_find(&m->current, e->path);
-        struct found f;
-        if (S_ISDIR(e->mode) || (old && memcmp(old->sha256, e->sha256, sizeof e->sha256) == 0))
-            continue;
-        buf_clear(&stored);
-        buf_printf(&stored, MIRROR_BUILD "/%s", e->path);
-        f = find((struct place){m->state_fd, buf_text(&stored)});
-        if (!f.stat.st_mode || !file_identity_matches(&e->identity, &f.stat) || !set_current_time(&f))
-            continue;
-        e->identity = file_identity_of(&f.stat);
-        if (mirror_is_shared(m)) /* the recovery of a switch in place recognizes the file in DIR by this time */
-            flush_time(&r, &f);
+        if (is_hidden_change(old, e))
+            touch_built(&r, e, next_second_ns(old->identity.mtime_ns));
+    }
+    retime_end(&r);
+}
+
+void retime_checked(struct mirror *m, struct manifest *plan)
+{
+    struct retime r = {.mirror = m, .manifest = plan};
+
+    for (struct manifest_entry *e = plan->entries; e < plan->entries + plan->count; e++) {
+        const struct manifest_entry *old = manifest_find(&m->current, e->path);
+        if (!S_ISDIR(e->mode) && !(old && memcmp(old->sha256, e->sha256, sizeof e->sha256) == 0))
+            touch_built(&r, e, 0);
     }
     retime_end(&r);
 }

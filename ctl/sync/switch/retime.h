@@ -12,8 +12,9 @@
  * only logged, because it must not prevent a return.
  *
  * Many programs compare whole seconds. So a file that returns waits for a later second than that of the live one, and the files of the next
- * change wait for a later second than that of the return. A repaired file waits for a later second than that of the local change. No other
- * file waits. The earliest time for the next change is stored as the modification time of MIRROR_SCRUBBED. That needs no free space, and
+ * change wait for a later second than that of the return. A repaired file waits for a later second than that of the local change, and
+ * new contents of the same size wait for a later second than that of the live file. No other file waits, and all files of a change share
+ * one wait. The earliest time for the next change is stored as the modification time of MIRROR_SCRUBBED. That needs no free space, and
  * outlasts a restart and the removal of a first version.
  */
 #ifndef CTL_SYNC_SWITCH_RETIME_H
@@ -41,6 +42,8 @@ void retime_end(struct retime *r);
 void retime_tree(struct mirror *m, struct manifest *manifest, const char *stored);
 /* Sets the times in build/ that the build could not know. DIR must be freshly scanned. An ordinary change takes one system call. */
 void retime_build(struct mirror *m);
+/* Lets new contents of the same size wait before the check, which could otherwise use what the service has cached of the live file. */
+void retime_for_check(struct mirror *m, struct manifest *plan);
 /*
  * Gives the changed files of `plan` in build/ the current time after a check. What a service has derived from the old files during the
  * check must not look newer than them. Call it before retime_build().
