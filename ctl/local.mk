@@ -152,6 +152,7 @@ libctl_a_SOURCES = \
 	ctl/sync/prepare/private_modes.c ctl/sync/prepare/private_modes.h \
 	ctl/sync/prepare/process_tree.c ctl/sync/prepare/process_tree.h \
 	ctl/sync/prepare/render.c ctl/sync/prepare/render.h \
+	ctl/sync/state/kept_edits.c ctl/sync/state/kept_edits.h \
 	ctl/sync/state/kept_tree.c ctl/sync/state/kept_tree.h \
 	ctl/sync/state/local_edits.c ctl/sync/state/local_edits.h \
 	ctl/sync/state/machine.c ctl/sync/state/machine.h \

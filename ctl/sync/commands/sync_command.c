@@ -18,6 +18,7 @@
 #include "common/mem.h"
 #include "ctl/sync/follow/follow.h"
 #include "ctl/sync/switch/install.h"
+#include "ctl/sync/state/kept_edits.h"
 #include "ctl/sync/state/kept_tree.h"
 #include "ctl/sync/commands/unit_install.h"
 #include "ctl/sync/commands/unit_release.h"
@@ -185,6 +186,7 @@ static enum status sync_target(const struct sync_conf *conf, const char *host, c
     RETURN_IF_ERROR(mirror_open(&mirror, options, ret_error));
     mirror.needs_scrub = !conf->is_once || conf->repairs;
     kept_tree_hide_all(&mirror);
+    kept_edits_expire(&mirror);
     return conf->is_once ? sync_once(conf, &u, ret_error) : sync_forever(conf, host, &u, ret_error);
 }
 

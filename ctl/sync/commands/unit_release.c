@@ -10,6 +10,7 @@
 #include "ctl/certs/identity.h"
 #include "ctl/setup/machine/machine.h"
 #include "ctl/sync/follow/trial.h"
+#include "ctl/sync/state/kept_edits.h"
 #include "ctl/sync/switch/install.h"
 #include "ctl/sync/store/reporter.h"
 #include "ctl/tree/path.h"
@@ -73,7 +74,7 @@ static enum status forget(const struct mirror *m, struct slice host, const struc
 static bool remove_unless_foreign(void *arg, int dir_fd, const char *name)
 {
     return slice_has_prefix(slice_of_text(name), slice_of_text(MIRROR_ORIGINAL)) || strcmp(name, MIRROR_ADDED) == 0 ||
-           walk_remove(dir_fd, name, arg);
+           strcmp(name, MIRROR_EDITS) == 0 || walk_remove(dir_fd, name, arg);
 }
 
 static void warn_of_trial(struct mirror *m)
@@ -98,6 +99,7 @@ static enum status remove_state(struct mirror *m, const struct hook *reload, str
     if (st != ST_OK && m->machine.phase != PHASE_IDLE) /* the target may have half of a version */
         return st;
     warn_of_trial(m);
+    kept_edits_expire(m);
     if (!walk_each(m->state_fd, ".", remove_unless_foreign, &m->yield))
         return mirror_fail(m, "empty", "", ret_error);
     admin_print("%s stays as it is, and is no longer synced; to sync it again, pass --force", buf_text(&m->path));

@@ -21,6 +21,7 @@
 #include "ctl/sync/follow/agenda.h"
 #include "ctl/sync/prepare/build.h"
 #include "ctl/sync/switch/install.h"
+#include "ctl/sync/state/kept_edits.h"
 #include "ctl/sync/state/local_edits.h"
 #include "ctl/sync/store/trigger.h"
 #include "ctl/tree/path.h"
@@ -472,7 +473,9 @@ static enum status answer_roll_call(struct follower *f, struct error *ret_error)
 static enum status check_candidate(struct follower *f, int64_t plan_id, struct error *ret_error)
 {
     f->prepared.plan_id = 0;
-    RETURN_IF_ERROR(update_prepare(f->updater, plan_id, &f->prepared.answer, &f->prepared.rejection, ret_error));
+    do
+        RETURN_IF_ERROR(update_prepare(f->updater, plan_id, &f->prepared.answer, &f->prepared.rejection, ret_error));
+    while (kept_edits_make_room(f->updater->mirror, f->prepared.rejection.status));
     f->prepared.plan_id = plan_id;
     if (f->prepared.answer == ANSWER_REJECTED)
         log_warning("sync.rejected", "a change failed its check, and was not applied; fix the cause dir=\"%s\" why=\"%s\"",
@@ -661,6 +664,7 @@ static enum status step(struct follower *f, struct error *ret_error)
     const struct situation s = observe(f);
     int64_t until_ns;
 
+    kept_edits_expire(f->updater->mirror);
     limit_timeouts(f);
     switch (agenda_next(&f->agenda, &s, &until_ns)) {
     case ACTION_DISCONNECT:

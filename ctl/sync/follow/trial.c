@@ -8,6 +8,7 @@
 #include "common/cleanup.h"
 #include "ctl/sync/disk/boot_id.h"
 #include "ctl/sync/follow/deploy.h"
+#include "ctl/sync/state/kept_edits.h"
 #include "ctl/sync/state/past_signatures.h"
 #include "ctl/sync/switch/install.h"
 #include "proto/json_fields.h"
@@ -141,6 +142,8 @@ enum status trial_return(struct trial *t, struct mirror *m, const struct trust *
 {
     enum status st = install_proven(t, m, trust, reload, ret_error);
 
+    if (kept_edits_make_room(m, st))
+        st = install_proven(t, m, trust, reload, ret_error);
     if (st == ST_OK || st == ST_PERMISSION_DENIED || (m->machine.phase == PHASE_IDLE && m->current.rev == t->proven_rev))
         trial_end(t, m); /* a failed reload is retried without the trial */
     else

@@ -6,6 +6,7 @@
 #include "ctl/rollout/plan/plan_store.h"
 #include "ctl/sync/follow/deploy.h"
 #include "ctl/sync/switch/install.h"
+#include "ctl/sync/state/kept_edits.h"
 #include "ctl/sync/state/past_signatures.h"
 #include "ctl/sync/prepare/render.h"
 #include "ctl/sync/store/editor_filter.h"
@@ -634,6 +635,22 @@ static enum status read_unproven(struct updater *u, struct listing *l, struct er
     return st;
 }
 
+/* Kept edits must not be what makes an update fail on a full disk. */
+static enum status update_with_room(struct updater *u, const struct listing *l, struct update *r, struct error *ret_error)
+{
+    bool has_found_restore;
+    enum status st;
+
+    RETURN_IF_ERROR(update_from(u, l, r, ret_error));
+    if (!kept_edits_make_room(u->mirror, r->rejection.status))
+        return ST_OK;
+    has_found_restore = r->has_found_restore;
+    u->last_tree.must_retry = true;
+    st = update_from(u, l, r, ret_error);
+    r->has_found_restore |= has_found_restore;
+    return st;
+}
+
 enum status update_run(struct updater *u, struct update *ret_update, struct error *ret_error)
 {
     bool is_settled = !u->request.is_probe;
@@ -648,7 +665,7 @@ enum status update_run(struct updater *u, struct update *ret_update, struct erro
         return ST_OK;
     if (u->request.has_trials)
         RETURN_IF_ERROR(read_unproven(u, &l, ret_error));
-    return update_from(u, &l, ret_update, ret_error);
+    return update_with_room(u, &l, ret_update, ret_error);
 }
 
 /* ---- checking a candidate ---- */

@@ -8,6 +8,7 @@
 
 #include "common/array.h"
 #include "common/cleanup.h"
+#include "ctl/sync/state/kept_edits.h"
 
 static const char *name_manifest(const char *name, char ret_name[NAME_MAX])
 {
@@ -208,7 +209,9 @@ void kept_tree_plan(struct mirror *m, const char *name, const struct manifest *o
     CLEANUP(manifest_fini) struct manifest list = {0};
 
     manifest_init(&list);
-    if (kept_tree_load(m, name, &s, &list) && s.foreign_count)
+    if (kept_tree_load(m, name, &s, &list) && strcmp(name, MIRROR_PREVIOUS) == 0)
+        kept_edits_add_previous(m, &list);
+    if (s.foreign_count)
         manifest_clear(&list);
     exclude_parents_of_removed(plan, &list);
     exclude_parents_of_removed(plan, old);

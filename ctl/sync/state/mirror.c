@@ -26,6 +26,7 @@ enum status mirror_fail(struct mirror *m, const char *what, const char *name, st
 {
     const char *reason = strerror(errno);
 
+    m->was_disk_full |= errno == ENOSPC || errno == EDQUOT;
     return error_set(ret_error, ST_IO, "cannot %s %s/%.300s: %s", what, buf_text(&m->state_path), name, reason);
 }
 

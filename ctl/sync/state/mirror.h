@@ -16,6 +16,7 @@
 #define MIRROR_CANDIDATE "candidate" /* a fetched tree that is only checked, and must not be rendered after a restart */
 #define MIRROR_COMMITTING "committing"
 #define MIRROR_DISPLACED "displaced"
+#define MIRROR_EDITS "edits"
 #define MIRROR_MANIFEST "manifest"
 #define MIRROR_ORIGINAL "original"
 #define MIRROR_OUTPUT "output"
@@ -55,6 +56,9 @@ struct mirror {
     bool needs_scrub;      /* the operator has asked for one (scrub.h) */
     bool is_scrubbed;      /* since the boot */
     bool is_undoing;       /* during an update: the store's tree comes from a rollback or a revert, of any revision */
+    bool is_rewinding;     /* during a rewind, whose edits have been kept before it began */
+    bool was_disk_full;    /* mirror_fail has seen ENOSPC or EDQUOT since the last kept_edits_make_room */
+    int64_t edits_due_ns;  /* by the wall clock: when the next kept edit expires; 0: unknown */
 };
 
 /* Locks and loads the state directory. Fails if the first version would replace foreign files. Call mirror_close even after a failure. */

@@ -49,6 +49,7 @@ static enum status lock_state(struct mirror *m, struct error *ret_error)
 static enum status lock_and_load_state(struct mirror *m, struct error *ret_error)
 {
     RETURN_IF_ERROR(lock_state(m, ret_error));
+    m->edits_due_ns = 0;
     RETURN_IF_ERROR(mirror_load(m, MIRROR_MANIFEST, &m->next, ret_error));
     if (m->next.count)
         manifest_swap(&m->current, &m->next);

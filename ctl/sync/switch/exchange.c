@@ -10,6 +10,7 @@
 
 #include "common/cleanup.h"
 #include "ctl/sync/state/rewind.h"
+#include "ctl/sync/state/kept_edits.h"
 #include "ctl/sync/state/kept_tree.h"
 #include "ctl/sync/switch/retime.h"
 
@@ -75,6 +76,8 @@ enum status exchange_switch(struct mirror *m, struct error *ret_error)
     RETURN_IF_ERROR(mirror_check_exchange(m, ret_error));
     if (restores_original(m))
         retime_original(m);
+    if (m->current.count && !m->is_intact)
+        kept_edits_add_dir(m);
     if (!exchange(m) && !(lift(m) && exchange(m)))
         return fail_rename(m, ret_error);
     RETURN_IF_ERROR(flush_parent(m, ret_error));
@@ -130,13 +133,18 @@ static enum status keep_foreign(struct mirror *m, struct manifest *manifest, str
 static bool switch_back(struct mirror *m)
 {
     const char *path = buf_text(&m->path);
+    bool has_earlier = walk_exists(m->state_fd, MIRROR_BUILD);
 
-    if (!walk_exists(m->state_fd, MIRROR_BUILD))
+    if (has_earlier) {
+        scan_build(m, &m->current);
+        if (!kept_tree_reveal(m, MIRROR_BUILD, &m->current, true))
+            return false;
+        retime_tree(m, &m->current, MIRROR_BUILD);
+    }
+    if (!m->is_rewinding)
+        kept_edits_add_dir(m);
+    if (!has_earlier)
         return renameat(AT_FDCWD, path, m->state_fd, MIRROR_BUILD) == 0;
-    scan_build(m, &m->current);
-    if (!kept_tree_reveal(m, MIRROR_BUILD, &m->current, true))
-        return false;
-    retime_tree(m, &m->current, MIRROR_BUILD);
     return renameat2(m->state_fd, MIRROR_BUILD, AT_FDCWD, path, walk_exists(AT_FDCWD, path) ? RENAME_EXCHANGE : 0) == 0;
 }
 

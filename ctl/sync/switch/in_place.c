@@ -12,6 +12,7 @@
 
 #include "common/cleanup.h"
 #include "ctl/sync/prepare/changes.h"
+#include "ctl/sync/state/kept_edits.h"
 #include "ctl/sync/state/rewind.h"
 #include "ctl/sync/switch/retime.h"
 
@@ -221,11 +222,16 @@ static enum status run_change(struct mirror *m, int root_fd, size_t index, bool 
     return ST_OK;
 }
 
+static int open_root(struct mirror *m)
+{
+    return walk_open_dir(AT_FDCWD, buf_text(m->next.layout == LAYOUT_FILE ? &m->parent : &m->path));
+}
+
 /* A revert goes on after a failure, to restore as much as it can. */
 static enum status run_changes(struct mirror *m, bool is_revert, struct error *ret_error)
 {
     size_t count = m->next.change_count;
-    CLEANUP(close_cleanup) int root_fd = walk_open_dir(AT_FDCWD, buf_text(m->next.layout == LAYOUT_FILE ? &m->parent : &m->path));
+    CLEANUP(close_cleanup) int root_fd = open_root(m);
     bool has_failed = false;
 
     for (size_t n = 0; n < count; n++, loop_yield_if_due(&m->yield)) {
@@ -346,9 +352,38 @@ static void retime_saved(struct mirror *m)
     retime_end(&r);
 }
 
+/* Returns whether the next step takes a file of sync out of DIR at the path of this change. */
+static bool displaces_own_file(struct mirror *m, size_t index)
+{
+    const struct local_change *c = &m->next.changes[index];
+    CLEANUP(buf_fini) struct buf saved = {0}, built = {0};
+
+    if (m->machine.phase == PHASE_SWITCHING)
+        return !c->is_foreign && (c->kind == CHANGE_REPLACE || c->kind == CHANGE_REMOVE);
+    if (c->kind != CHANGE_ADD && c->kind != CHANGE_REPLACE)
+        return false;
+    if (m->machine.phase == PHASE_REWINDING)
+        return true;
+    name_saved(index, &saved);
+    buf_printf(&built, MIRROR_BUILD "/%s", c->path);
+    return !walk_exists(m->state_fd, buf_text(&built)) && (c->kind == CHANGE_ADD || walk_exists(m->state_fd, buf_text(&saved)));
+}
+
+void in_place_keep_edits(struct mirror *m)
+{
+    CLEANUP(close_cleanup) int root_fd = open_root(m);
+    struct edit_keeper k = {.mirror = m};
+
+    for (size_t i = 0; i < m->next.change_count; i++)
+        if (displaces_own_file(m, i))
+            kept_edits_add(&k, root_fd, m->next.changes[i].path);
+    kept_edits_end(&k);
+}
+
 enum status in_place_switch(struct mirror *m, struct error *ret_error)
 {
     retime_originals(m);
+    in_place_keep_edits(m);
     RETURN_IF_ERROR(run_changes(m, false, ret_error));
     mirror_hide_leftovers(m, true); /* what remains in build/ was copied for the check */
     return ST_OK;
@@ -357,6 +392,8 @@ enum status in_place_switch(struct mirror *m, struct error *ret_error)
 enum status in_place_revert(struct mirror *m, struct error *ret_error)
 {
     retime_saved(m);
+    if (!m->is_rewinding)
+        in_place_keep_edits(m);
     RETURN_IF_ERROR(run_changes(m, true, ret_error));
     return keep_originals(m, ret_error); /* those whose directory has been removed meanwhile */
 }

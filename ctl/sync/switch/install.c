@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "ctl/sync/state/kept_edits.h"
 #include "ctl/sync/state/kept_tree.h"
 #include "ctl/sync/state/rewind.h"
 #include "ctl/sync/state/scrub.h"
@@ -131,12 +132,22 @@ enum status install_run(struct mirror *m, struct manifest *plan, bool is_final, 
     return failure.status;
 }
 
+/* The edits are kept first. After the uncommit, no manifest describes a version that was rendered again since its switch. */
 enum status install_rewind(struct mirror *m, struct manifest *last, const struct hook *reload, struct error *ret_error)
 {
+    enum status st;
+
     RETURN_IF_ERROR(mirror_discard(m, MIRROR_BUILD, ret_error));
     manifest_swap(&m->next, last);
     m->machine = (struct machine){.phase = PHASE_REWINDING, .needs_reload = true};
-    return install_resume(m, reload, ret_error);
+    if (m->next.layout == LAYOUT_EXCHANGE)
+        kept_edits_add_dir(m);
+    else
+        in_place_keep_edits(m);
+    m->is_rewinding = true;
+    st = install_resume(m, reload, ret_error);
+    m->is_rewinding = false;
+    return st;
 }
 
 enum status install_resume(struct mirror *m, const struct hook *reload, struct error *ret_error)

@@ -22,6 +22,8 @@ enum status in_place_switch(struct mirror *m, struct error *ret_error) MUST_CHEC
 enum status in_place_revert(struct mirror *m, struct error *ret_error) MUST_CHECK;
 enum status in_place_commit(struct mirror *m, struct error *ret_error) MUST_CHECK;
 enum status in_place_uncommit(struct mirror *m, struct error *ret_error) MUST_CHECK;
+/* Keeps the edits (kept_edits.h) that the switch, the revert or the rewind will replace, whichever the machine's phase begins. */
+void in_place_keep_edits(struct mirror *m);
 /* Prepares the switch to a plan that has been built and scanned: decides its changes, and fails for a conflict. */
 enum status in_place_prepare(struct mirror *m, struct manifest *plan, struct error *ret_error) MUST_CHECK;
 
