@@ -20,7 +20,8 @@ def test_the_page(page, machines):
     output = sync.run(host, until="Distribute secrets")
     assert "\n50\n" in output and output.endswith("\nzone = east\n")
     assert host.run("cat etc/shop.conf") == "port 8080\n"
-    assert sync.run(host).endswith("\ncorrect horse\n")
+    assert sync.run(host, until="Notice local changes").endswith("\ncorrect horse\n")
+    assert sync.run(host).endswith("\nport 8080\nport 9090\n")
     assert host.run("stat -c '%a %U:%G' /run/app-secrets/password") == "640 root:daemon\n"
     for settings in re.findall(r"```text\n(.*?)```", (pages.GUIDE / "sync.md").read_text(), re.DOTALL):
         assert "--check=" in host.run(f"cat > app.env <<'END'\n{settings}END\nraftctl sync-unit app.env --dry-run")
