@@ -336,7 +336,7 @@ static enum status spawn_and_wait(const struct hook *h, struct mirror *m, const 
     running_pid = 0;
     if (is_in_time && !status)
         return ST_OK;
-    if (!may_quote_rendered(m))
+    if (!may_quote_rendered(m) || lseek(fd, 0, SEEK_END) == 0) /* without output, there is nothing to look up in the log */
         return fail(h, is_in_time, status, fd, ret_error);
     if (fd >= 0 && !call->is_failure_logged)
         log_output(h, fd);
