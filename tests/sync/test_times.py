@@ -59,7 +59,8 @@ def test_the_files_that_return_after_a_failed_reload_are_new(node, tmp_path, mod
     before = snapshot(app)
     raftctl.run(node, "publish", with_links(tmp_path / "source", BAD), "/app")
     reload = f"--reload=mkdir -p {seen} && cp -a {app} {seen}/$(cat {app}/limit) && ! grep new {app}/limit"
-    assert "reload failed" in refusal(node, app, *MODES[mode], reload)
+    done = subprocess.run(raftctl.command(node, "sync", "/app", app, "--once", *MODES[mode], reload), capture_output=True, text=True, check=False)
+    assert done.returncode == 1 and "reload failed" in done.stderr.splitlines()[-1]
     assert_returned(before, snapshot(seen / "new"), snapshot(seen / "old"))
     assert snapshot(app) == snapshot(seen / "old") and time_of(app / "same.conf") == before["same.conf"][0]
 
