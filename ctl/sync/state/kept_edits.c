@@ -203,7 +203,8 @@ void kept_edits_add(struct edit_keeper *k, int root_fd, const char *path)
     loop_yield_if_due(&k->mirror->yield);
     if (!read_status(&e) || !may_be_edit(k->mirror, &k->mirror->next, path, &e.stat))
         return;
-    dir_fd = e.place.dir_fd = walk_open_parent(root_fd, path, &e.place.name); /* follows no link, unlike the first look */
+    dir_fd = walk_open_parent(root_fd, path, &e.place.name); /* follows no link, unlike the first look */
+    e.place.dir_fd = dir_fd;
     if (read_status(&e))
         keep_if_edited(k, &k->mirror->next, &e);
 }
