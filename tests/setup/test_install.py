@@ -104,7 +104,7 @@ def test_uninstall_releases_the_files_and_the_report(host):
     assert "/app" in refusal(host, successor)
     for arguments, status in ("../app", 2), ("app /app /srv/etc", 2), ("app --install app", 2), ("ap", 1):
         refusal(host, f"raftctl sync --uninstall {arguments}", status)
-    host.run("systemctl stop raftfs-sync@app\necho hotfix >/srv/etc/limit\nraftctl sync /app /srv/etc --in-place --once")
+    host.run("echo hotfix >/srv/etc/limit\nraftctl sync /app /srv/etc --in-place --name first --install app")
     assert "had replaced are in" in host.run("raftctl sync --uninstall app")
     host.run("grep -r hotfix /srv/.etc.sync*/edits")
     listed = host.run("raftctl rollout /app --json")
