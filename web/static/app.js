@@ -8,14 +8,14 @@ import { helpView, preloadHelp } from "./help.js";
 import { keysView } from "./keys.js";
 import { showLogin } from "./login.js";
 import { monitor, onReport, startMonitor } from "./monitor.js";
-import { alerts, health } from "./problems.js";
+import { alerts, healthView, hostsTone } from "./problems.js";
 import { publicationView } from "./publication.js";
 import { linkTo, parseRoute } from "./route.js";
 import { serviceView } from "./service.js";
 import { servicesView } from "./services.js";
 import { readRevision, viewer } from "./store.js";
 import { sleep, successiveSignals } from "./tasks.js";
-import { badge, empty, failure, loading, safeText } from "./widgets.js";
+import { empty, failure, loading, safeText } from "./widgets.js";
 
 // A view fills its container, and returns the function that applies the route's parameters. Its work ends with the signal.
 const VIEWS = new Map([
@@ -94,8 +94,8 @@ async function startSession(credentials) {
   }
   const onChange = () => {
     update(byId("problems"), alerts());
-    update(byId("health"), badge(...health()));
-    byId("health").href = linkTo(monitor.report?.directories && !byId("problems").childElementCount ? "services" : "cluster");
+    update(byId("health"), healthView());
+    byId("health").href = linkTo(!monitor.error && monitor.report && hostsTone(monitor.report) ? "services" : "cluster");
     if (credentials && monitor.report?.leader)
       logIn(credentials, signal).then(
         () => startSession(null),

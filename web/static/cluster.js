@@ -4,9 +4,11 @@ import { h, update } from "./dom.js";
 import { formatCount, formatDuration, formatNumber, formatRelative, formatSize } from "./format.js";
 import { monitor, onReport } from "./monitor.js";
 import { plot } from "./plot.js";
-import { problemView, withReport } from "./problems.js";
+import { hostProblems, problemView, withReport } from "./problems.js";
 import { linkTo } from "./route.js";
-import { badge, card, muted, none, safeText, table } from "./widgets.js";
+import { badge, card, muted, none, note, safeText, table } from "./widgets.js";
+
+const HOST_PROBLEMS_MAX = 10;
 
 const nameOf = (report, id) => safeText(report.members?.find((member) => member.id === id)?.name ?? id);
 const tile = (label, value, ...detail) =>
@@ -62,7 +64,10 @@ function plots(report) {
 function reportView(report) {
   const columns = ["Member", "Role", "State", "Version", ">Lag", ">Size", ">Available", ">Uptime", "ID"];
   const members = report.members ?? [];
-  const notices = (report.problems ?? []).filter((problem) => problem.severity === "notice");
+  const ofHosts = hostProblems(report);
+  const shown = ofHosts.slice(0, HOST_PROBLEMS_MAX);
+  const notices = [...(report.problems ?? []), ...shown].filter((problem) => problem.severity === "notice");
+  const services = h("a", { href: linkTo("services") }, "Services");
   const identity = muted(
     "ID ",
     h("span", { class: "name" }, safeText(report.cluster_id)),
@@ -70,6 +75,7 @@ function reportView(report) {
   );
   return [
     h("div", { class: "heading" }, h("h1", {}, "Cluster"), identity),
+    shown.filter((problem) => problem.severity !== "notice").map(problemView),
     tiles(report),
     card(
       "Members",
@@ -85,6 +91,7 @@ function reportView(report) {
     ),
     plots(report),
     notices.map(problemView),
+    ofHosts.length > shown.length && note(`Hosts have ${formatCount(ofHosts.length - shown.length, "more problem")}. See `, services, "."),
   ];
 }
 

@@ -4,15 +4,32 @@ import { h } from "./dom.js";
 import { formatTime } from "./format.js";
 import { monitor } from "./monitor.js";
 import { helpLink } from "./route.js";
-import { failure, loading, safeText } from "./widgets.js";
+import { badge, failure, loading, safeText } from "./widgets.js";
 
 export const HEALTH = { ok: "Healthy", warning: "Degraded", critical: "Critical" };
+const SEVERITIES = ["ok", "notice", "warning", "critical"];
+const MISSING_HOSTS = ["hosts_missing", "hosts_outdated"]; // see problem_is_of_missing_hosts in proto/problems.h
 
-// Returns [tone, label].
-export function health() {
-  if (monitor.error) return ["critical", "No report"];
-  const tone = monitor.report?.overall_health ?? monitor.report?.health; // members before 0.7.0 report no hosts
-  return tone ? [tone, HEALTH[tone] ?? "Unknown"] : ["plain", "Connecting"];
+const weightOf = (severity) => SEVERITIES.indexOf(severity);
+
+// Returns the problems of all directories, the worst first.
+export const hostProblems = (report) =>
+  (report.directories ?? []).flatMap((verdict) => verdict.problems ?? []).sort((a, b) => weightOf(b.severity) - weightOf(a.severity));
+
+// Returns the severity of the running hosts, if they are worse than the cluster.
+export function hostsTone(report) {
+  const worst = hostProblems(report).find(({ code }) => !MISSING_HOSTS.includes(code))?.severity;
+  return weightOf(worst) > Math.max(weightOf(report.health), weightOf("notice")) ? worst : null;
+}
+
+// Shows the verdict of the first line of raftctl status (ctl/status/screen.c).
+export function healthView() {
+  const { report, error } = monitor;
+  if (error) return badge("critical", "No report");
+  if (!report?.health) return badge("plain", "Connecting");
+  const [hosts, cluster] = [hostsTone(report), HEALTH[report.health] ?? "Unknown"];
+  if (!hosts) return badge(report.health, cluster);
+  return [badge(hosts, `${HEALTH[hosts]} on hosts`), " ", badge(report.health, `Cluster ${cluster.toLowerCase()}`)];
 }
 
 // Returns the content of a view that shows the report. It is gray while the report is outdated.
