@@ -23,7 +23,7 @@ export class ApiError extends Error {
   constructor(message, kind = KINDS.find(([, pattern]) => pattern.test(message))?.[0]) {
     super(message.replace(/^(.* desc = )?(etcdserver: )?(mvcc: )?/, ""));
     this.kind = kind;
-    this.isPermanent = PERMANENT_KINDS.includes(kind);
+    this.isTransient = !PERMANENT_KINDS.includes(kind);
   }
 }
 
@@ -47,6 +47,18 @@ async function post(name, body, signal, headers = {}) {
 }
 
 const explain = (error) => (error instanceof ApiError ? error : new ApiError(`${location.host} does not respond`, "unreachable"));
+
+// Returns the text of a built-in file, or null if there is none.
+export async function readFile(name) {
+  try {
+    const response = await fetch(name, { signal: AbortSignal.timeout(TIMEOUT_MILLISECONDS) });
+    if (response.status === 404) return null;
+    if (!response.ok) throw await errorOf(response);
+    return await response.text();
+  } catch (error) {
+    throw explain(error);
+  }
+}
 
 // With `needsLeader`, a member without a leader fails the call at once.
 export async function call(name, request, signal, { needsLeader = false } = {}) {

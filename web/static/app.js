@@ -108,7 +108,7 @@ async function startSession(credentials) {
   startMonitor(credentials, signal);
   onReport(onChange, signal);
   startRouter(Boolean(credentials), signal);
-  preloadHelp();
+  preloadHelp(signal);
 }
 
 function toggleTheme() {

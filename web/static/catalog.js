@@ -91,7 +91,8 @@ export class Catalog {
       const fingerprint = ledgers.map((ledger) => `${ledger.fingerprint} ${ledger.live}`).join();
       const last = this.#edits.get(directory);
       const mayBeStale = last?.edits.error || (!known.has(directory) && last?.revision !== revision);
-      if (last?.fingerprint === fingerprint && !(mayBeStale && performance.now() - last.time > EDITS_MILLISECONDS)) continue;
+      const pause = last?.edits.error?.isTransient ? POLL_MILLISECONDS : EDITS_MILLISECONDS;
+      if (last?.fingerprint === fingerprint && !(mayBeStale && performance.now() - last.time > pause)) continue;
       if (ledgers.some((ledger) => ledger.readAt > revision)) continue; // a poll is under way
       const edits = await readEdits(directory, ledgers, revision, last?.edits, this.signal).catch((error) => ({ error }));
       this.#edits.set(directory, { edits, fingerprint, revision, time: performance.now() });

@@ -8,7 +8,7 @@ import { PENDING, attributeRanges, isMarker, noteOf, ownerOf, stampKeyOf } from 
 import { COMMIT_DIGITS } from "./rollouts.js";
 import { publicationLink } from "./route.js";
 import { readRevision, readableRanges, readsDirectory } from "./store.js";
-import { coalesce, repeat, successiveSignals } from "./tasks.js";
+import { coalesce, repeat, retry, successiveSignals } from "./tasks.js";
 import { follow } from "./watch.js";
 import {
   badge,
@@ -131,7 +131,7 @@ export function showChanges(container, status, prefix, signal) {
   // A watch cannot go backward. So while the list has room and no more past changes arrive, a new watch starts further back.
   const deepen = async () => {
     if (firstRevision === null || (isQuiet && !isFull && !hasGaps && !error && firstRevision > 1n)) {
-      const revision = await readRevision(signal);
+      const revision = await retry(signal, () => readRevision(signal), listener.onError);
       if (firstRevision !== null) depth *= DEPTH_FACTOR;
       if (depth >= revision) depth = revision - 1n;
       firstRevision = revision - depth;

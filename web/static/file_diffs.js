@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows a change set (change_set.js) file by file. It reads the values in batches, so that a huge publication does not block the browser.
 import { looksLikeText } from "./bytes.js";
-import { h, replace } from "./dom.js";
+import { h, replace, update } from "./dom.js";
 import { formatCount, formatSize } from "./format.js";
 import { isMarker } from "./records.js";
 import { keyLink } from "./route.js";
 import { readKey } from "./store.js";
+import { retry } from "./tasks.js";
 import { diffView } from "./value.js";
 import { badge, card, empty, failure, loading, muted, name, note } from "./widgets.js";
 
@@ -54,14 +55,20 @@ export function fileDiffsCard(directory, changes, signal, { title = "Changes", i
   const list = h("div");
   const end = h("div");
 
+  async function readFileView(file) {
+    const head = heading(file, directory, changes, await describe?.(file));
+    return h("div", { class: "file" }, head, await readContentView(file, changes, signal));
+  }
+
   async function showMore() {
+    const onError = (error) => replace(end, failure(error));
     let problem = null;
     replace(end, loading());
     try {
       let bytes = 0;
       for (const file of files.slice(list.childElementCount, list.childElementCount + BATCH_FILES)) {
-        const head = heading(file, directory, changes, await describe?.(file));
-        list.append(h("div", { class: "file" }, head, await readContentView(file, changes, signal)));
+        list.append(await retry(signal, () => readFileView(file), onError));
+        update(end, loading());
         if (sizeOf(file) <= FILE_BYTES_MAX && (bytes += sizeOf(file)) > BATCH_BYTES) break;
       }
     } catch (error) {

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows the pages of the guide, which are built into the program.
+import { readFile } from "./api.js";
 import { h, replace } from "./dom.js";
 import { parseMarkdown } from "./markdown.js";
 import { helpLink } from "./route.js";
-import { successiveSignals } from "./tasks.js";
-import { empty, loading } from "./widgets.js";
+import { retry, successiveSignals } from "./tasks.js";
+import { empty, failure, loading } from "./widgets.js";
 
 const DEFAULT_PAGE = "web-ui";
 // A problem may be that the member has become unreachable, so the page with the remedies is read in advance.
@@ -25,15 +26,13 @@ const pages = new Map();
 
 async function readPage(page) {
   if (!pages.has(page) && /^[\w-]+$/.test(page)) {
-    const text = await fetch(`${page}.md`)
-      .then((response) => response.ok && response.text())
-      .catch(() => null);
+    const text = await readFile(`${page}.md`);
     if (text) pages.set(page, text);
   }
   return pages.get(page);
 }
 
-export const preloadHelp = () => readPage(PROBLEMS_PAGE);
+export const preloadHelp = (signal) => retry(signal, () => readPage(PROBLEMS_PAGE)).catch(() => {});
 
 // A link to anything outside the three parts of the manual becomes plain text.
 function nodeOf(tree, page) {
@@ -55,12 +54,13 @@ export function helpView(container, viewSignal) {
   replace(container, loading());
   return async ({ page = DEFAULT_PAGE, section }) => {
     const signal = nextSignal();
-    const text = await readPage(page);
-    if (signal.aborted) return;
+    const show = (content) => replace(container, h("article", { class: "guide" }, navigation(page), content));
+    const onError = (error) => show(failure(error));
     document.title = "Guide – raftfs";
-    const missing = empty("This page of the guide is not available", "It does not exist, or the member does not respond.");
-    const content = text ? parseMarkdown(text).map((block) => nodeOf(block, page)) : missing;
-    replace(container, h("article", { class: "guide" }, navigation(page), content));
+    const text = await retry(signal, () => readPage(page), onError).catch(() => null);
+    if (signal.aborted) return;
+    const missing = empty("This page of the guide is not available", "Check the URL, or choose a page above.");
+    show(text ? parseMarkdown(text).map((block) => nodeOf(block, page)) : missing);
     const heading = [...container.querySelectorAll("[data-anchor]")].find((each) => each.dataset.anchor === section);
     heading?.classList.add("target");
     if (heading) heading.scrollIntoView();

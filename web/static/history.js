@@ -7,7 +7,7 @@ import { keyRange, parentOf, pathsTo, prefixRange } from "./ranges.js";
 import { PENDING, noteOf, pendingDirectoryOf, stampKeyOf } from "./records.js";
 import { keyLink } from "./route.js";
 import { readKey, readPage, readsDirectory } from "./store.js";
-import { coalesce, successiveSignals } from "./tasks.js";
+import { coalesce, retry, successiveSignals } from "./tasks.js";
 import { follow } from "./watch.js";
 import { card, changeBadge, empty, failure, form, none, origin, table, time } from "./widgets.js";
 
@@ -55,7 +55,7 @@ export class History {
   #rollbacks = new Map(); // the results of readRollback, by revision
   #isMarking = false;
   #end = "loading";
-  #error = null;
+  #errors = new Map(); // by the task that has failed, because each one recovers by itself
   #selected = [];
   #list = h("div", { id: "history" });
   #endText = h("span");
@@ -101,15 +101,28 @@ export class History {
     if (!this.#isMarking) this.#markRollbacks();
   }
 
+  #setError(task, error) {
+    if (error) this.#errors.set(task, error);
+    else this.#errors.delete(task);
+    this.renderSoon();
+  }
+
+  async #read(task, work) {
+    try {
+      return await retry(this.signal, work, (error) => this.#setError(task, error));
+    } finally {
+      this.#setError(task, null);
+    }
+  }
+
   // Sends one request at a time, for the newest version first.
   async #markRollbacks() {
     this.#isMarking = true;
     try {
       for (let record; (record = this.#versions.find(({ revision }) => !this.#rollbacks.has(revision))); this.renderSoon())
-        this.#rollbacks.set(record.revision, await readRollback(record, this.signal));
+        this.#rollbacks.set(record.revision, await this.#read("rollbacks", () => readRollback(record, this.signal)));
     } catch (error) {
-      this.#error = error;
-      this.renderSoon();
+      this.#setError("rollbacks", error);
     }
     this.#isMarking = false;
   }
@@ -120,18 +133,14 @@ export class History {
       this.#add(records);
       if (this.#versions.splice(limit).length) this.#end = "more";
       if (records.at(-1)?.revision > this.storeRevision) this.onChange();
-      this.#error = null;
-      this.renderSoon();
+      this.#setError("watch", null);
     };
-    const fail = (error) => {
-      this.#error = error;
-      this.renderSoon();
-    };
+    const onError = (error) => this.#setError("watch", error);
     const onSkip = () => {
       this.hasGaps = true;
       this.onChange();
     };
-    follow([keyRange(this.key)], firstRevision, { onRecords, onError: fail, onSkip }, this.nextSignal());
+    follow([keyRange(this.key)], firstRevision, { onRecords, onError, onSkip }, this.nextSignal());
   }
 
   #replay() {
@@ -143,17 +152,17 @@ export class History {
   async #readOlder() {
     let end = "more";
     this.#end = "loading";
-    this.#error = null;
     this.#render();
+    const readPrevious = () => readKey(this.key, this.signal, { revision: this.#versions.at(-1).revision - 1n, keysOnly: true });
     try {
       for (let i = 0; i < PAGE_VERSIONS && end === "more"; i++) {
-        const { record } = await readKey(this.key, this.signal, { revision: this.#versions.at(-1).revision - 1n, keysOnly: true });
+        const { record } = await this.#read("older", readPrevious);
         if (record) this.#add([record]);
         else end = "created";
       }
     } catch (error) {
       if (error.kind === "compacted") end = "compacted";
-      else this.#error = error;
+      else this.#setError("older", error);
     }
     this.#end = end;
     this.#render();
@@ -183,7 +192,8 @@ export class History {
     const list = rows.length
       ? table(["Revision", "Change", "Time", "Author", ">Size", ">"], rows, isCurrent)
       : empty("No changes found so far");
-    update(this.#list, list, this.#error && failure(this.#error));
+    const [error] = this.#errors.values();
+    update(this.#list, list, error && failure(error));
     this.#endText.textContent = this.hasGaps ? `${text} Some versions were too large to list; use raftctl log.` : text;
     this.#button.textContent = label ?? "";
     this.#button.hidden = !label;

@@ -8,12 +8,11 @@ import { parentOf } from "./ranges.js";
 import { attributesKeyOf, attributesOf } from "./records.js";
 import { keyLink, parseRevision } from "./route.js";
 import { readKey, readLease } from "./store.js";
-import { repeat, sleep, successiveSignals } from "./tasks.js";
+import { repeat, retry, successiveSignals } from "./tasks.js";
 import { diffView, valueView } from "./value.js";
 import { author, bytesText, card, empty, facts, failure, loading, muted, name, time } from "./widgets.js";
 
 const LEASE_POLL_MILLISECONDS = 5000;
-const RETRY_MILLISECONDS = 2000;
 const ATTRIBUTE_BYTES_SHOWN = 200;
 
 async function readAttributeFacts(record, revision, signal) {
@@ -33,6 +32,7 @@ async function readAttributeFacts(record, revision, signal) {
       ]),
     ];
   } catch (error) {
+    if (error.isTransient) throw error;
     return [["Attributes", muted(error.kind ? error.message : "unreadable")]];
   }
 }
@@ -101,32 +101,32 @@ export function keyPane(container, key, paneSignal) {
   let params = {};
   let history = null;
 
-  async function render() {
-    const signal = nextSignal();
+  async function show(signal) {
     const [base, revision] = [params.base, params.rev].map(parseRevision);
-    try {
-      if (!history) {
-        history = new History(key, await readKey(key, signal, { keysOnly: true }), () => params.rev || render(), paneSignal);
-        history.select(base, revision);
-        container.append(history.element);
-      }
-      const { record } = await readKey(key, signal, { revision });
-      const baseRecord = base && (await readKey(key, signal, { revision: base })).record;
-      const attributeFacts = record && (await readAttributeFacts(record, revision, signal));
-      if (!signal.aborted) replace(main, record && factsView(record, attributeFacts, signal), valueCard(key, params, record, baseRecord));
-    } catch (error) {
-      if (signal.aborted) return;
-      replace(main, h("section", { class: "card" }, failure(error)));
-      if (!error.isPermanent) sleep(RETRY_MILLISECONDS, signal).then(() => signal.aborted || render());
+    if (!history) {
+      history = new History(key, await readKey(key, signal, { keysOnly: true }), () => params.rev || render(), paneSignal);
+      history.select(base, revision);
+      container.append(history.element);
     }
+    const { record } = await readKey(key, signal, { revision });
+    const baseRecord = base && (await readKey(key, signal, { revision: base })).record;
+    const attributeFacts = record && (await readAttributeFacts(record, revision, signal));
+    if (!signal.aborted) replace(main, record && factsView(record, attributeFacts, signal), valueCard(key, params, record, baseRecord));
+  }
+
+  function render() {
+    const signal = nextSignal();
+    const onError = (error) => signal.aborted || replace(main, h("section", { class: "card" }, failure(error)));
+    return retry(signal, () => show(signal), onError).catch(onError);
   }
 
   replace(container, main);
   return async (newParams) => {
     const hadFocus = container.contains(document.activeElement);
+    const focusHasMoved = () => document.activeElement !== document.body && !container.contains(document.activeElement);
     params = newParams;
     history?.select(parseRevision(params.base), parseRevision(params.rev));
     await render();
-    if (hadFocus) main.querySelector(".code")?.focus();
+    if (hadFocus && !focusHasMoved()) main.querySelector(".code")?.focus();
   };
 }

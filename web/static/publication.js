@@ -130,7 +130,7 @@ class Publication {
       const gone = empty("The changes were compacted", "The store no longer has the files of that time.");
       this.#history = { isCompacted };
       replace(this.#diff, card("Changes", null, isCompacted ? gone : failure(error)));
-      if (error instanceof ApiError && !error.isPermanent) sleep(RETRY_MILLISECONDS, signal).then(() => (this.#diffRevision = null));
+      if (error.isTransient) sleep(RETRY_MILLISECONDS, signal).then(() => (this.#diffRevision = null));
     }
     this.catalog.renderSoon();
   }

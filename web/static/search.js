@@ -5,6 +5,7 @@ import { h, replace } from "./dom.js";
 import { formatCount } from "./format.js";
 import { linkTo } from "./route.js";
 import { readPage, readableRanges } from "./store.js";
+import { retry } from "./tasks.js";
 import { card, empty, failure, loading, muted } from "./widgets.js";
 
 const BATCH_KEYS = 5000;
@@ -13,13 +14,13 @@ const OPTIONS = { keys_only: true, attributes: true, authors: true };
 
 const lowerCase = (bytes) => bytes.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
 
-async function scan(query, from, onProgress, signal) {
+async function scan(query, from, read, onProgress) {
   const wanted = lowerCase(query);
   const matches = [];
   let next = from;
   let scanned = 0;
   do {
-    const page = await readPage(readableRanges("", next), BATCH_KEYS, signal, OPTIONS);
+    const page = await read(readableRanges("", next), BATCH_KEYS);
     matches.push(...page.records.filter((record) => lowerCase(record.key).includes(wanted)));
     next = matches[PAGE_KEYS]?.key ?? page.next;
     onProgress((scanned += page.records.length));
@@ -30,11 +31,11 @@ async function scan(query, from, onProgress, signal) {
 export async function searchPane(container, query, from, signal) {
   const isPrefix = query.startsWith("/");
   const onProgress = (scanned) => replace(container, card("Searching", muted(formatCount(scanned, "key"), " scanned"), loading()));
+  const onError = (error) => replace(container, h("section", { class: "card" }, failure(error)));
+  const read = (ranges, limit) => retry(signal, () => readPage(ranges, limit, signal, OPTIONS), onError);
   replace(container, loading());
   try {
-    const { records, next } = await (isPrefix
-      ? readPage(readableRanges(query, from), PAGE_KEYS, signal, OPTIONS)
-      : scan(query, from, onProgress, signal));
+    const { records, next } = await (isPrefix ? read(readableRanges(query, from), PAGE_KEYS) : scan(query, from, read, onProgress));
     const nothing = empty(
       next ? `No match in ${formatCount(SCAN_KEYS_MAX, "key")}` : "No matching keys",
       "The search covers names, not values.",
@@ -46,6 +47,6 @@ export async function searchPane(container, query, from, signal) {
       card(`${formatCount(records.length, "result")}${next ? " so far" : ""}`, rule, records.length ? keyTable(records) : nothing, pages),
     );
   } catch (error) {
-    if (!signal.aborted) replace(container, h("section", { class: "card" }, failure(error)));
+    if (!signal.aborted) onError(error);
   }
 }

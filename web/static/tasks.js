@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Background work that ends with an AbortSignal. A hidden tab sends no requests.
 
+const RETRY_MILLISECONDS = 2000;
+
 export function sleep(milliseconds, signal) {
   return new Promise((resolve) => {
     const wake = () => {
@@ -13,11 +15,13 @@ export function sleep(milliseconds, signal) {
   });
 }
 
+const untilVisible = (signal) => new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true, signal }));
+
 // Calls `work` until the signal aborts, with a pause after each call. Its failures go to `onError`.
 export async function repeat(signal, pauseMilliseconds, work, onError) {
   while (!signal.aborted) {
     if (document.hidden) {
-      await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true, signal }));
+      await untilVisible(signal);
       continue;
     }
     try {
@@ -26,6 +30,21 @@ export async function repeat(signal, pauseMilliseconds, work, onError) {
       if (!signal.aborted) onError(error);
     }
     await sleep(pauseMilliseconds, signal);
+  }
+}
+
+// Returns the result of `work`. After a transient failure (see ApiError), it calls `onError`, pauses, and tries again.
+export async function retry(signal, work, onError = () => {}) {
+  for (;;) {
+    try {
+      return await work();
+    } catch (error) {
+      if (signal.aborted || !error.isTransient) throw error;
+      onError(error);
+    }
+    await sleep(RETRY_MILLISECONDS, signal);
+    if (document.hidden) await untilVisible(signal);
+    signal.throwIfAborted();
   }
 }
 

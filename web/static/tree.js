@@ -5,13 +5,14 @@ import { h, update } from "./dom.js";
 import { parentOf, pathsTo } from "./ranges.js";
 import { directoryLink, keyLink } from "./route.js";
 import { listDirectory } from "./store.js";
+import { retry } from "./tasks.js";
 import { icon, name } from "./widgets.js";
 
 const ENTRIES_MAX = 50;
 
 export class Tree {
-  #open = new Set([""]);
-  #listings = new Map(); // by directory: the result of listDirectory, or {error}
+  #open = new Map(); // for each open directory, the controller that ends its read
+  #listings = new Map(); // by directory: the last result of listDirectory, and the `error` of a later read
   #selected = "";
 
   constructor(signal) {
@@ -26,14 +27,26 @@ export class Tree {
   }
 
   async #expand(directory) {
-    this.#open.add(directory);
+    const reader = new AbortController();
+    const signal = AbortSignal.any([this.signal, reader.signal]);
+    const show = (listing) => {
+      this.#listings.set(directory, listing);
+      this.#render();
+    };
+    const read = () => listDirectory(directory, "", ENTRIES_MAX, signal);
+    this.#open.get(directory)?.abort();
+    this.#open.set(directory, reader);
     this.#render();
-    this.#listings.set(directory, await listDirectory(directory, "", ENTRIES_MAX, this.signal).catch((error) => ({ error })));
-    this.#render();
+    try {
+      show(await retry(signal, read, (error) => show({ ...this.#listings.get(directory), error })));
+    } catch (error) {
+      if (!signal.aborted) show({ error });
+    }
   }
 
   #toggle(button) {
     const directory = atob(button.dataset.directory);
+    this.#open.get(directory)?.abort();
     if (this.#open.delete(directory)) this.#render();
     else this.#expand(directory);
   }
