@@ -51,8 +51,9 @@ function pendingView(report) {
     badge("warning", Number(deadline) > report.time ? formatRelative(1000 * deadline, 1000 * report.time) : "now"),
     time(1000 * deadline),
   ];
+  const keys = report.pending.map(({ revision }) => revision);
   return [
-    table(["Directory", ">Revision", "Rolls back", "Deadline"], report.pending.map(row)),
+    table(["Directory", ">Revision", "Rolls back", "Deadline"], report.pending.map(row), keys),
     note("Keep a publication with ", h("code", {}, "raftctl confirm PATH"), "."),
   ];
 }

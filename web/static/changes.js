@@ -82,7 +82,7 @@ function row({ revision, keys, shown, message, undoneBy, ...rollback }) {
     const params = record.isMode || record.version === 1n ? { rev: revision } : { base: revision - 1n, rev: revision };
     const isDirectory = record.isMode ? record.key.endsWith("/") : isMarker(record);
     const link = isDirectory ? directoryName(record.key) : keyName(record.key, params);
-    return h("div", { class: "change" }, record.isMode ? badge("notice", "mode") : changeBadge(record), link);
+    return h("div", { class: "change", "data-key": record.key }, record.isMode ? badge("notice", "mode") : changeBadge(record), link);
   };
   const others = keys.size - records.length;
   const rest = others > 0 && muted(`and ${keys.size > KEYS_COUNTED ? "at least " : ""}${formatCount(others, "other key")}`);
@@ -112,8 +112,9 @@ export function showChanges(container, status, prefix, signal) {
     if (isPaused) return;
     const nothing = error ? failure(error) : empty("No changes found so far", "Changes appear here as they happen.");
     const gaps = hasGaps && note("Some changes were too large or too frequent to list. raftctl log shows all of them.");
-    const older = isFull && note(h("button", { type: "button" }, "Show older changes"));
-    update(container, entries.length ? table(["Keys", "Author", "Time", ">Revision"], entries.map(row)) : nothing, gaps, older);
+    const older = isFull && h("p", { class: "note", "data-key": "older" }, h("button", { type: "button" }, "Show older changes"));
+    const keys = entries.map((entry) => entry.revision);
+    update(container, entries.length ? table(["Keys", "Author", "Time", ">Revision"], entries.map(row), keys) : nothing, gaps, older);
   }, 250);
   const listener = {
     onRecords(records) {

@@ -86,6 +86,7 @@ function reportView(report) {
         table(
           columns,
           members.map((member) => memberRow(member, report)),
+          members.map((member) => member.id),
         ),
       ),
     ),

@@ -26,15 +26,15 @@ export function keyTable(records, directory = "") {
       ? [link, "", "", "", ""]
       : [link, formatSize(record.size), String(record.revision), time(record.time), author(record.author)];
   };
-  return table(["Name", ">Size", ">Revision", "Modified", "Author"], records.map(row));
+  const keys = records.map((record) => record.key);
+  return table(["Name", ">Size", ">Revision", "Modified", "Author"], records.map(row), keys);
 }
 
 // The browser's Back button leads to the previous page. `linkFrom(key)` returns the URL of the page that starts at a key.
 export function pager(from, next, linkFrom, nextLabel = "Next page") {
   const first = from && h("a", { class: "button", href: linkFrom(null) }, "First page");
-  return (
-    Boolean(from || next) && h("footer", { class: "pager" }, first, next && h("a", { class: "button", href: linkFrom(next) }, nextLabel))
-  );
+  const following = next && h("a", { class: "button", href: linkFrom(next), "data-key": "next" }, nextLabel);
+  return Boolean(from || next) && h("footer", { class: "pager" }, first, following);
 }
 
 function emptyView(directory) {

@@ -29,23 +29,55 @@ function copyAttributes(to, from) {
   for (const { name, value } of from.attributes) if (to.getAttribute(name) !== value) to.setAttribute(name, value);
 }
 
+// Tells a node from its siblings. An element whose place can change needs a `data-key`, unless it has an ID or is a link.
+function identityOf(node) {
+  if (node.nodeType !== Node.ELEMENT_NODE) return node.nodeName;
+  return `${node.nodeName} ${node.getAttribute("data-key") ?? node.getAttribute("id") ?? node.getAttribute("href") ?? ""}`;
+}
+
+function copyNode(to, from) {
+  if (to.nodeType === Node.ELEMENT_NODE) {
+    copyAttributes(to, from);
+    copyChildren(to, from);
+  } else if (to.data !== from.data) {
+    to.data = from.data;
+  }
+  return to;
+}
+
+// Children with the same identity are paired in their order.
 function copyChildren(to, from) {
-  const wanted = [...from.childNodes];
-  while (to.childNodes.length > wanted.length) to.lastChild.remove();
-  wanted.forEach((node, i) => {
-    const present = to.childNodes[i];
-    if (!present) {
-      to.append(node);
-    } else if (present.nodeName !== node.nodeName || node.nodeType === Node.TEXT_NODE) {
-      if (!present.isEqualNode(node)) present.replaceWith(node);
-    } else {
-      copyAttributes(present, node);
-      copyChildren(present, node);
-    }
+  const unused = Map.groupBy(to.childNodes, identityOf);
+  const wanted = [...from.childNodes].map((node) => {
+    const present = unused.get(identityOf(node))?.shift();
+    return present ? copyNode(present, node) : node;
   });
+  for (const nodes of unused.values()) for (const node of nodes) node.remove();
+  let next = to.firstChild;
+  for (const node of wanted) {
+    // A moved node loses the focus, so its siblings move instead.
+    if (node === next || node.contains(document.activeElement)) next = node.nextSibling;
+    else to.insertBefore(node, next);
+  }
 }
 
 // Works like replace, but reuses the present nodes, which keeps the focus, selection and scroll position. It does not copy listeners.
 export function update(parent, ...children) {
   copyChildren(parent, h("div", {}, children));
+}
+
+// Works like replace, for content that update cannot copy. The focus returns to its element as soon as the new content has that.
+export function rebuild(parent, ...children) {
+  const pathOf = (element) => `${element.parentElement.closest("[data-key]")?.dataset.key} ${identityOf(element)}`;
+  const focused = parent.contains(document.activeElement) && pathOf(document.activeElement);
+  replace(parent, children);
+  if (!focused) return;
+  const refocus = () => {
+    const twin = [...parent.querySelectorAll("a, button, [tabindex]")].find((element) => pathOf(element) === focused);
+    if (document.activeElement === document.body) twin?.focus({ preventScroll: true });
+    if (document.activeElement !== document.body) observer.disconnect();
+  };
+  const observer = new MutationObserver(refocus);
+  observer.observe(parent, { childList: true, subtree: true });
+  refocus();
 }

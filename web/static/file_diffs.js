@@ -43,7 +43,7 @@ function heading(file, directory, { base, revision }, details) {
     "h3",
     { class: "change" },
     badge(tone, change),
-    hasLink ? h("a", { href: keyLink(key, { base, rev: revision }) }, label) : label,
+    hasLink ? h("a", { href: keyLink(key, { base, rev: revision }), "data-key": "name" }, label) : label,
     (modes.length > 1 || modes[0] !== "0644") && muted(modes.join(" → ")),
     details,
   );
@@ -57,7 +57,7 @@ export function fileDiffsCard(directory, changes, signal, { title = "Changes", i
 
   async function readFileView(file) {
     const head = heading(file, directory, changes, await describe?.(file));
-    return h("div", { class: "file" }, head, await readContentView(file, changes, signal));
+    return h("div", { class: "file", "data-key": file.key }, head, await readContentView(file, changes, signal));
   }
 
   async function showMore() {

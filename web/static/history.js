@@ -170,17 +170,14 @@ export class History {
 
   #row(record, i, undoneBy) {
     const rev = record.revision;
+    const diff = keyLink(this.key, { base: this.#versions[i + 1]?.revision ?? rev - 1n, rev });
     return [
       h("a", { href: keyLink(this.key, { rev }), class: "figure" }, String(rev)),
       changeBadge(record),
       time(record.time),
       origin(record.author, this.#rollbacks.get(rev) ?? record, undoneBy),
       record.isDeleted ? none() : formatSize(record.size),
-      h(
-        "a",
-        { href: keyLink(this.key, { base: this.#versions[i + 1]?.revision ?? rev - 1n, rev }), "aria-label": `Diff of revision ${rev}` },
-        "Diff",
-      ),
+      h("a", { href: diff, "aria-label": `Diff of revision ${rev}`, "data-key": "diff" }, "Diff"),
     ];
   }
 
@@ -188,9 +185,10 @@ export class History {
     const [text, label] = ENDS[this.#end];
     const undoneBy = new Map(Array.from(this.#rollbacks, ([revision, { rollbackOf }]) => [rollbackOf, revision]));
     const rows = this.#versions.map((record, i) => this.#row(record, i, undoneBy.get(record.revision)));
-    const isCurrent = (i) => this.#selected.includes(this.#versions[i].revision);
+    const keys = this.#versions.map((record) => record.revision);
+    const isCurrent = (i) => this.#selected.includes(keys[i]);
     const list = rows.length
-      ? table(["Revision", "Change", "Time", "Author", ">Size", ">"], rows, isCurrent)
+      ? table(["Revision", "Change", "Time", "Author", ">Size", ">"], rows, keys, isCurrent)
       : empty("No changes found so far");
     const [error] = this.#errors.values();
     update(this.#list, list, error && failure(error));

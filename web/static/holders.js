@@ -28,8 +28,9 @@ export async function readLocksView(signal) {
   const locks = locksOf(records);
   const scope = viewer.readsAll ? "on the mounts" : "in the directories that you may read";
   if (!locks.length) return empty("No locks", `flock and fcntl locks ${scope} appear here.`);
+  const keys = locks.map((lock) => lock.key);
   return [
-    table(["File", "State", "Type", "Holder", "Process", "Since"], locks.map(lockRow)),
+    table(["File", "State", "Type", "Holder", "Process", "Since"], locks.map(lockRow), keys),
     next && note("There are more. Use raftctl locks."),
   ];
 }
@@ -75,14 +76,17 @@ export function leasesReader(signal) {
     const names = new Map(visible.map((record) => [record.lease, record]));
     if (viewer.readsAll && listed.length <= RELISTED_LEASES_MAX) listed = await listLeases(signal);
     const ids = [...new Set([...names.keys(), ...listed])];
-    const rows = [];
-    for (const id of ids.slice(0, LEASES_SHOWN)) rows.push(await readLeaseRow(id, names.get(id), signal));
+    const rows = new Map();
+    for (const id of ids.slice(0, LEASES_SHOWN)) {
+      const row = await readLeaseRow(id, names.get(id), signal);
+      if (row) rows.set(id, row);
+    }
     const scope = viewer.readsAll
       ? "Leases appear here with their keys."
       : ["Your roles show only the leases that you create in ", h("code", {}, ".leases"), "."];
-    if (!rows.some(Boolean)) return empty("No leases", scope);
+    if (!rows.size) return empty("No leases", scope);
     const others =
       ids.length > LEASES_SHOWN && note(`raftctl leases also lists the ${formatCount(ids.length - LEASES_SHOWN, "other lease")}.`);
-    return [table(["ID", "Name", "Time left", "Holder", "Keys"], rows.filter(Boolean)), others];
+    return [table(["ID", "Name", "Time left", "Holder", "Keys"], [...rows.values()], [...rows.keys()]), others];
   };
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One key: its metadata, its value or a diff, and its history.
 import { looksLikeText, printable, toArray } from "./bytes.js";
-import { h, replace, update } from "./dom.js";
+import { h, rebuild, replace, update } from "./dom.js";
 import { formatDuration, formatLease, formatNumber, formatSize } from "./format.js";
 import { History } from "./history.js";
 import { parentOf } from "./ranges.js";
@@ -111,7 +111,7 @@ export function keyPane(container, key, paneSignal) {
     const { record } = await readKey(key, signal, { revision });
     const baseRecord = base && (await readKey(key, signal, { revision: base })).record;
     const attributeFacts = record && (await readAttributeFacts(record, revision, signal));
-    if (!signal.aborted) replace(main, record && factsView(record, attributeFacts, signal), valueCard(key, params, record, baseRecord));
+    if (!signal.aborted) rebuild(main, record && factsView(record, attributeFacts, signal), valueCard(key, params, record, baseRecord));
   }
 
   function render() {

@@ -39,10 +39,11 @@ export function withReport(view) {
   return error ? failure(error) : loading();
 }
 
-export function problemView({ code, severity, message = "", remedy }) {
+export function problemView({ code, path, severity, message = "", remedy }) {
   const text = h("div", {}, h("strong", {}, safeText(message)), h("p", {}, safeText(remedy)));
   const help = code && h("a", { href: helpLink("status", code) }, "What to do");
-  return h("div", { class: `problem ${severity}` }, h("span", { class: "severity" }, severity), text, help);
+  const attributes = { class: `problem ${severity}`, "data-key": `${code} ${path}` };
+  return h("div", attributes, h("span", { class: "severity" }, severity), text, help);
 }
 
 // Returns the warnings and critical problems. The problems of an outdated report are left out.

@@ -2,7 +2,7 @@
 // One service: its problems, its hosts, its edits and its publications.
 import { printable } from "./bytes.js";
 import { Catalog } from "./catalog.js";
-import { h, replace, update } from "./dom.js";
+import { h, rebuild, replace, update } from "./dom.js";
 import { editsView } from "./edits_view.js";
 import { formatCount } from "./format.js";
 import { monitor } from "./monitor.js";
@@ -34,10 +34,11 @@ function hostsCard({ directory, verdict, ledger }) {
   if (!verdict)
     return card("Hosts", null, empty("No hosts reported", "A host appears under the directory that it syncs. See also ", command, "."));
   const rows = (verdict.hosts ?? []).map((host) => hostRow(host, ledger));
+  const keys = verdict.hosts?.map((host) => host.name);
   return card(
     "Hosts",
     hostCounts(verdict),
-    rows.length > 0 && table(["Host", "State", "Health check", ">Revision", "Reported", "Error"], rows),
+    rows.length > 0 && table(["Host", "State", "Health check", ">Revision", "Reported", "Error"], rows, keys),
     verdict.host_count > rows.length && note(command, ` lists all ${formatCount(verdict.host_count, "host")}.`),
   );
 }
@@ -51,7 +52,10 @@ function publicationsCard(ledger, directory) {
     time(entry.time),
   ];
   const title = ledger.directory === directory ? "Publications" : ["Publications of ", name(ledger.directory)];
-  return card(title, null, table(["Publication", "Outcome", ">Revision", "By", "Started"], ledger.entries.toReversed().map(row)));
+  const entries = ledger.entries.toReversed();
+  const keys = entries.map((entry) => entry.id);
+  const list = table(["Publication", "Outcome", ">Revision", "By", "Started"], entries.map(row), keys);
+  return h("div", { "data-key": ledger.directory }, card(title, null, list));
 }
 
 function publicationsView(catalog, { directory, ledger, source }) {
@@ -93,7 +97,7 @@ export function serviceView(container, viewSignal) {
       const show = (element, view) => update(element, withReport(view.bind(null, catalog, service)));
       show(details, detailView);
       if (monitor.report) show(publications, publicationsView);
-      if (service.edits !== shownEdits) replace(edits, editsView(directory, service.edits, nextEditsSignal()));
+      if (service.edits !== shownEdits) rebuild(edits, editsView(directory, service.edits, nextEditsSignal()));
       shownEdits = service.edits;
     };
     const catalog = new Catalog(directory, render, signal);

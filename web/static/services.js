@@ -78,6 +78,8 @@ function summary(verdicts) {
 
 function listView(catalog, report) {
   const services = catalog.services().sort(worstFirst);
+  const columns = ["Directory", "Health", "Hosts", "Version", "Last rollout"];
+  const keys = services.map((service) => service.directory);
   const guide = h("a", { href: helpLink("first-rollout") }, "Your first rollout");
   const nothing = empty("No services", "Each directory that you publish, or that a host syncs, appears here. See ", guide, ".");
   const isPartial = catalog.isPartial || report.omitted_directories || report.problems?.some(({ code }) => code === "hosts_unknown");
@@ -86,7 +88,7 @@ function listView(catalog, report) {
     h(
       "section",
       { id: "services", class: "card" },
-      services.length ? table(["Directory", "Health", "Hosts", "Version", "Last rollout"], services.map(row)) : catalog.isLoaded && nothing,
+      services.length ? table(columns, services.map(row), keys) : catalog.isLoaded && nothing,
       catalog.error ? failure(catalog.error) : !catalog.isLoaded && loading(),
       isPartial && note("This list is incomplete. Run raftctl rollout PATH for any other directory."),
       !report.overall_health && note("This member is older than release 0.7.0, and does not report hosts. Run raftctl rollout PATH."),

@@ -78,7 +78,8 @@ export class Tree {
     };
     const link = { href: isDirectory ? directoryLink(key) : keyLink(key), "aria-current": key === this.#selected && "true" };
     const label = [icon(isDirectory ? "directory" : "key"), name(key.slice(parentOf(key).length))];
-    return h("li", {}, h("div", {}, isDirectory && h("button", toggle, icon("chevron")), h("a", link, label)), isOpen && this.#list(key));
+    const line = h("div", {}, isDirectory && h("button", toggle, icon("chevron")), h("a", link, label));
+    return h("li", { "data-key": key }, line, isOpen && this.#list(key));
   }
 
   #list(directory) {
@@ -88,7 +89,7 @@ export class Tree {
     const entries = records.filter((record) => record.key !== directory);
     const onPath = pathsTo(this.#selected).find((path) => parentOf(path) === directory);
     const beyond = next && onPath >= next && this.#item({ key: onPath, isDirectory: onPath.endsWith("/") });
-    const more = next && remark(h("a", { href: directoryLink(directory, { from: next }) }, "More…"));
+    const more = next && remark(h("a", { href: directoryLink(directory, { from: next }), "data-key": "more" }, "More…"));
     return h(
       "ul",
       {},

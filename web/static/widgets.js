@@ -86,13 +86,14 @@ export function card(title, extra, ...children) {
 }
 
 // A column is its title, with a leading ">" to align it right. A narrow screen shows each row as a block of labelled cells.
-export function table(columns, rows, isCurrent = () => false) {
+// `keys` identifies each row, so that the focus and the selection stay with it when other rows come and go.
+export function table(columns, rows, keys, isCurrent = () => false) {
   const titles = columns.map((column) => column.replace(/^>/, ""));
   const alignment = (i) => columns[i] !== titles[i] && "right";
   const row = (cells, n) =>
     h(
       "tr",
-      { class: isCurrent(n) && "current" },
+      { class: isCurrent(n) && "current", "data-key": keys[n] },
       cells.map((cell, i) => h("td", { class: alignment(i), "data-label": titles[i] }, h("div", {}, cell))),
     );
   const head = h(
@@ -108,7 +109,7 @@ export function facts(entries) {
   return h(
     "dl",
     { class: "facts" },
-    entries.filter(Boolean).map(([label, ...value]) => h("div", {}, h("dt", {}, label), h("dd", {}, value))),
+    entries.filter(Boolean).map(([label, ...value]) => h("div", { "data-key": label }, h("dt", {}, label), h("dd", {}, value))),
   );
 }
 
