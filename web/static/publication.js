@@ -66,8 +66,9 @@ function recordCard({ ledger, verdict }, entry) {
 
 function undoCard({ ledger, edits }, entry, overlapping, history) {
   const advice = history && undoAdvice(ledger, entry, overlapping, history);
-  if (entry.revision === ledger.live && isEdited(edits) && !edits.unrecorded) advice?.unshift(editsAdvice(ledger));
-  const step = ({ text, command }) => [h("p", {}, text), command && h("pre", { class: "command" }, command)];
+  // The edits arrive late, so their command comes last, where it moves no other.
+  if (entry.revision === ledger.live && isEdited(edits) && !edits.unrecorded) advice?.push(editsAdvice(ledger));
+  const step = ({ text, command }) => [h("p", {}, text), command && h("pre", { class: "command", "data-key": command }, command)];
   return card("Undo", null, h("div", { id: "undo", class: "section" }, advice?.map(step) ?? loading()));
 }
 

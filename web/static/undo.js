@@ -50,6 +50,6 @@ export function undoAdvice(ledger, entry, overlapping, { isFirst, isCompacted, s
 }
 
 export const editsAdvice = (ledger) => ({
-  text: "Files were edited since this publication. Take back only those edits.",
+  text: "Files were edited since this publication. To keep the publication, and take back only those edits:",
   command: `raftctl undo ${shellPath(ledger.directory)} --edits`,
 });
