@@ -75,7 +75,8 @@ export function activityView(container, signal) {
     "aria-label": "Filter by prefix",
     spellcheck: "false",
   });
-  const filter = form({ role: "search" }, () => (location.hash = linkTo("activity", { prefix: fromText(prefix.value) || null })), prefix);
+  const apply = () => (location.hash = linkTo("activity", { prefix: fromText(prefix.value.trim()) || null }));
+  const filter = form({ role: "search" }, apply, prefix);
   const pause = h("button", { type: "button", click: () => setPaused(pause.textContent === "Pause") });
   let pauseChanges = null;
 

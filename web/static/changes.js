@@ -46,7 +46,7 @@ function hiddenRanges(range) {
 }
 
 // The records of a revision come from several watches, in any order, and again when the list reaches further back.
-function addRecord(revisions, record, prefix) {
+function addRecord(revisions, record, prefixes) {
   const entry = revisions.get(record.revision) ?? { revision: record.revision, keys: new Set(), shown: new Map() };
   const owner = ownerOf(record.key);
   const key = owner ?? record.key;
@@ -57,7 +57,7 @@ function addRecord(revisions, record, prefix) {
   if ((message?.text || message?.commit) && isOutermost) entry.message = message;
   if (record.key.startsWith(PENDING)) entry[record.isDeleted ? "deletedPending" : "writtenPending"] = record.key;
   if (record.key.startsWith(PENDING) && record.isDeleted && !record.author) entry.isByRollback = true; // before cluster version 6
-  if (!message && (prefix ? key.startsWith(prefix) : !key.startsWith("\0"))) {
+  if (!message && prefixes.some((prefix) => (prefix ? key.startsWith(prefix) : !key.startsWith("\0")))) {
     if (entry.keys.size <= KEYS_COUNTED) entry.keys.add(key);
     if (entry.shown.has(key) ? !owner : entry.shown.size < KEYS_PER_ROW)
       entry.shown.set(key, { ...record, key, value: "", isMode: !!owner });
@@ -94,7 +94,8 @@ function row({ revision, keys, shown, message, undoneBy, ...rollback }) {
 
 // Follows the keys with a prefix in `container`, and shows the state of the watch in `status`. Returns a function that pauses the display.
 export function showChanges(container, status, prefix, signal) {
-  const files = readableRanges(prefix);
+  const prefixes = /^[^/\0]/.test(prefix) ? [`/${prefix}`, prefix] : [prefix]; // the keys of an etcd client may lack the slash
+  const files = prefixes.flatMap((each) => readableRanges(each));
   const ranges = [...files.map((range) => ({ ...range, options: FILE_OPTIONS })), ...merge(files.flatMap(hiddenRanges))];
   const revisions = new Map();
   const nextSignal = successiveSignals(signal);
@@ -118,7 +119,7 @@ export function showChanges(container, status, prefix, signal) {
   }, 250);
   const listener = {
     onRecords(records) {
-      for (const record of records) addRecord(revisions, record, prefix);
+      for (const record of records) addRecord(revisions, record, prefixes);
       if (records.at(-1)?.revision < firstRevision + depth) isQuiet = false;
       error = null;
       render();

@@ -66,14 +66,14 @@ export class History {
       "aria-label": `${label} revision`,
       placeholder: label,
       inputmode: "numeric",
-      pattern: "[1-9][0-9]{0,17}",
+      pattern: "\\s*[1-9][0-9]{0,17}\\s*",
       required: true,
     }),
   );
 
   // `current` is the result of readKey. `onChange` is called when the key has changed since.
   constructor(key, current, onChange, signal) {
-    const compare = () => (location.hash = keyLink(key, { base: this.#inputs[0].value, rev: this.#inputs[1].value }));
+    const compare = () => (location.hash = keyLink(key, { base: this.#inputs[0].value.trim(), rev: this.#inputs[1].value.trim() }));
     const tools = form({ class: "compare" }, compare, this.#inputs[0], "→", this.#inputs[1], h("button", {}, "Compare"));
     Object.assign(this, { key, signal, storeRevision: current.storeRevision, nextSignal: successiveSignals(signal) });
     this.onChange = coalesce(onChange, 300);

@@ -37,7 +37,7 @@ export function keysView(container, viewSignal) {
     "aria-label": "Search key names",
     spellcheck: "false",
   });
-  const search = () => (location.hash = linkTo("keys", { q: fromText(query.value) || null }));
+  const search = () => (location.hash = linkTo("keys", { q: fromText(query.value.trim()) || null }));
   const title = h("h1", { class: "crumbs" });
   const pane = h("div", { id: "pane", class: "stack" });
   const side = h("aside", {}, form({ role: "search" }, search, query, h("kbd", { "aria-hidden": "true" }, "/")), tree.element);

@@ -16,6 +16,13 @@ async function authenticate(credentials, signal) {
   }
 }
 
+// Blanks around a name are usually pasted by mistake, but they can also be part of it.
+function authenticateTyped(name, password, signal) {
+  const trim = (error) =>
+    error.kind === "password" && name !== name.trim() ? authenticate({ name: name.trim(), password }, signal) : Promise.reject(error);
+  return authenticate({ name, password }, signal).catch(trim);
+}
+
 // `onDone` gets the result of authenticate.
 export function showLogin(container, reason, onDone, signal) {
   const user = h("input", { name: "user", autocomplete: "username", autocapitalize: "none", spellcheck: "false", required: true });
@@ -26,7 +33,7 @@ export function showLogin(container, reason, onDone, signal) {
     button.disabled = true;
     replace(message);
     try {
-      onDone(await authenticate({ name: user.value, password: password.value }, signal));
+      onDone(await authenticateTyped(user.value, password.value, signal));
     } catch (error) {
       replace(
         message,
