@@ -2,6 +2,7 @@
 """The page of a publication. Its commands run in a shell, and raftctl rollout --history is the oracle for its records."""
 
 import os
+import re
 import shutil
 import subprocess
 import urllib.parse
@@ -24,12 +25,16 @@ def link(path, record):
     return f"#/publication?dir={urllib.parse.quote(path)}/&id={record['id']}"
 
 
+def run_command(node, command):
+    environment = os.environ | {"PATH": f"{raftctl.find().parent}:{os.environ['PATH']}"}
+    subprocess.run(["bash", "-c", f"{command} --endpoints={node.client_url}"], env=environment, check=True)
+
+
 def run_shown(browser, node, words):
     """Runs the one command on the page that has these words."""
     script = "return [...document.querySelectorAll('.command')].map(each => each.innerText)"
     (command,) = browser.wait(f"a command has {words}", lambda: [text for text in browser.run(script) if words in text])
-    environment = os.environ | {"PATH": f"{raftctl.find().parent}:{os.environ['PATH']}"}
-    subprocess.run(["bash", "-c", f"{command} --endpoints={node.client_url}"], env=environment, check=True)
+    run_command(node, command)
 
 
 def check_history(browser, deployment, path):
@@ -85,6 +90,55 @@ def test_the_commands_undo_their_publication(browser, node, deployment, path):
     browser.go(link(path, first))
     browser.wait_text("#undo", "first version")
     check_history(browser, deployment, path)
+
+
+@pytest.mark.parametrize("place, left", [(0, b"1"), (1, b"2")], ids=["publication", "edits"])
+def test_the_command_for_edits_displaces_no_other(browser, node, deployment, place, left):
+    _, live = (deployment.publish("/app", {"conf": text}) for text in "12")
+    browser.open(page(node, link("/app", live)))
+    browser.wait_texts(".command", ["raftctl undo /app"])
+    top = "return document.querySelector('.command').getBoundingClientRect().top"
+    before = browser.run(top)
+    browser.driver.find_element("css selector", ".command").click()  # selects it
+    put(node, "/app/conf", "edit")
+    browser.wait_text("#undo", "--edits")
+    assert browser.run("return getSelection().toString().trim()") == "raftctl undo /app" and browser.run(top) == before
+    run_command(node, browser.texts(".command")[place])
+    assert kv.get(node, b"/app/conf") == left
+
+
+def test_the_commands_beside_edits_work(browser, node, deployment):
+    first = deployment.publish("/my app", {"conf": "1"})
+    for fragment in link("/my app", first), "#/service?dir=/my%20app/":
+        put(node, "/my app/conf", "edit")
+        browser.open(page(node, fragment))
+        run_shown(browser, node, "--edits")
+        assert kv.get(node, b"/my app/conf") == b"1"
+    put(node, "/my app/conf", "hotfix")
+    browser.open(page(node, link("/my app", deployment.publish("/my app", {"conf": "hotfix"}))))
+    run_shown(browser, node, "raftctl")
+    assert kv.get(node, b"/my app/conf") == b"1"
+
+
+def test_the_commands_in_the_text_work(browser, node, deployment):
+    def run_in(fragment, selector, **values):
+        browser.open(page(node, fragment))
+        browser.wait_text(selector, "raftctl")
+        run_command(node, " ".join(values.get(word, word) for word in browser.text(selector).split()))
+
+    run_in("#/keys?dir=/none/", "#pane code", PATH="/none/conf", VALUE="1")
+    assert kv.get(node, b"/none/conf") == b"1"
+    deployment.publish("/my app", {"conf": "1"}, "--confirm=1h")
+    run_in("#/activity", "#pending .note code", PATH="'/my app'")
+    browser.wait_text("#pending", "Nothing awaits")
+    deployment.host("/my app", "web", CHECK.replace("good", "1", 1))
+    put(node, "/my app/conf", "edit")
+    browser.go("#/cluster")
+    browser.wait_text(".problem", "--edits")
+    rollout, undo = (re.search(f"raftctl {words}", browser.text(".problem"))[0] for words in ("rollout '.*?'", "undo .*? --edits"))
+    run_command(node, undo)
+    run_command(node, rollout)
+    assert kv.get(node, b"/my app/conf") == b"1"
 
 
 @pytest.mark.parametrize("save", ["vi -u NONE -i NONE -Nes -c 'set backupcopy=no backupskip=' -c s/good/bad/ -c wq", "sed -i s/good/bad/"])

@@ -3,12 +3,15 @@
 
 import json
 import os
+import subprocess
 
 import pytest
 import raftctl
 import servers
 import web
 from conftest import grant, page, put
+from deployment import Deployment
+from waiting import wait_until
 
 pytestmark = pytest.mark.full
 COUNTS = "#hosts .counts .badge"
@@ -45,7 +48,7 @@ def test_the_page_opens_on_the_worst_service_if_there_are_hosts(browser, node, d
     grant(node, root, "rollout:/alice/", "rollout:/alice0")
     browser.log_in("alice")
     browser.wait_text("#services", "Start /alice")
-    assert browser.texts("#services td:first-child") == ["/alice/"] and browser.text("#health") != "Critical"
+    assert browser.texts("#services td:first-child") == ["/alice/"] and "Critical" not in browser.text("#health")
     assert "api.permission_denied" not in node.log_path.read_text()
 
 
@@ -131,4 +134,38 @@ def test_a_missing_host_that_lacks_the_live_version_is_a_warning(browser, node, 
     browser.wait_texts(ROWS, ["/app/", "Healthy", "1 missing 1 applied"])
     deployment.publish("/app", {"conf": "2"})
     browser.wait_texts(ROWS, ["/app/", "Degraded", "1 missing 1 applied"])
-    browser.wait_text("#health", "Degraded")
+    browser.click("#tabs a", "Cluster")
+    check_verdict(browser, node, "OK", ["Healthy"], "hosts_outdated")
+
+
+def check_verdict(browser, store, verdict, badges, code):
+    """The header has the verdict of raftctl status, and the Cluster view has its problems and their remedies."""
+
+    def status(*words):
+        return subprocess.run(raftctl.command(store, "status", *words), capture_output=True, text=True, check=False).stdout
+
+    wait_until(f"status says {verdict}", lambda: (text := status()).startswith(f"{verdict}:") and code in text)
+    browser.wait_texts("#health .badge", badges)
+
+    def has_the_problems():
+        problems = json.loads(status("--json"))["problems"]
+        return sorted(browser.texts(".problem > div")) == sorted(f"{each['message']} {each['remedy']}" for each in problems)
+
+    browser.wait("the page has the problems of status", has_the_problems)
+
+
+def test_the_cluster_view_gives_the_verdict_of_status_with_its_cause(browser, cluster, tmp_path):
+    node = cluster.leader()
+    with Deployment(node, tmp_path) as deployment:
+        deployment.publish("/web", {"conf": "1"})
+        for name in "ab":
+            deployment.host("/web", name, *HEALTH)
+        browser.open(page(node, "#/cluster"))
+        (tmp_path / "a.ill").touch()
+        check_verdict(browser, node, "WARNING on hosts; cluster OK", ["Degraded on hosts", "Cluster healthy"], "hosts_unhealthy")
+        (tmp_path / "b.ill").touch()
+        check_verdict(browser, node, "CRITICAL on hosts; cluster OK", ["Critical on hosts", "Cluster healthy"], "hosts_unhealthy")
+        cluster.followers()[0].kill9()
+        check_verdict(browser, node, "CRITICAL on hosts; cluster WARNING", ["Critical on hosts", "Cluster degraded"], "member_down")
+        (tmp_path / "b.ill").unlink()
+        check_verdict(browser, node, "WARNING", ["Degraded"], "hosts_unhealthy")
