@@ -4,11 +4,12 @@
 import json
 import urllib.parse
 
+import kv
 import pytest
-import raftctl
 import relays
 import web
 from conftest import page, put
+from waiting import wait_until
 from web import b64
 
 pytestmark = pytest.mark.full
@@ -69,7 +70,8 @@ def test_the_search_the_tree_and_the_guide_recover_from_a_cut(browser, node):
 @pytest.mark.parametrize("part", ["attributes", "versions", "rollbacks", "diff", "edits"])
 def test_a_view_recovers_if_the_cut_hits_only_a_later_request(browser, node, deployment, part):
     _, second = (deployment.publish("/app", {"conf": text}, "--chmod=F600")["revision"] for text in ("one", "two"))
-    raftctl.run(node, "undo", "/app")
+    deployment.publish("/app", {"conf": "unconfirmed"}, "--chmod=F600", "--confirm=1s")
+    wait_until("the rollback", lambda: kv.get(node, b"/app/conf") == b"two")
     put(node, "/app/conf", "a hotfix")
     key, old_value = "keys?key=/app/conf", f'"key":"{b64("/app/conf")}","revision":"[0-9]+","keys_only":false'
     fragment, pattern, selector, expected = {  # in base64, each reserved key starts with A
