@@ -29,7 +29,7 @@ function copyAttributes(to, from) {
   for (const { name, value } of from.attributes) if (to.getAttribute(name) !== value) to.setAttribute(name, value);
 }
 
-// Tells a node from its siblings. An element whose place can change needs a `data-key`, unless it has an ID or is a link.
+// Identifies a node among its siblings. An element whose place can change needs a `data-key`, unless it has an ID or is a link.
 function identityOf(node) {
   if (node.nodeType !== Node.ELEMENT_NODE) return node.nodeName;
   return `${node.nodeName} ${node.getAttribute("data-key") ?? node.getAttribute("id") ?? node.getAttribute("href") ?? ""}`;
