@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The recipes of mount-uses.md work with Debian's systemd, nginx and certbot. Pebble is the certificate authority.
 
-The machine b already serves a site with a certificate, has the cron job, polls the flag, and runs the service that registers. Each recipe
-goes through a bad edit, an outage and a stopped mount.
+The machine b already serves a site with a certificate, has the cron job, and polls the flag. Each recipe goes through a bad edit, an
+outage and a stopped mount. test_service_list.py runs the recipe for HAProxy.
 """
 
 import contextlib
@@ -33,9 +33,7 @@ echo local >/var/www/html/index.html
 systemctl enable --now nginx"""
 LOCAL_JOBS = """mkdir -p /etc/cron.daily
 for job in report rotate; do printf '#!/bin/sh\necho local %s\n' $job | install /dev/stdin /etc/cron.daily/$job; done"""
-START_SERVICE = """echo 'exec sleep 1d' >/srv/web
-printf '[Service]\nUser=www-data\nExecStart=sh /srv/web\n[Install]\nWantedBy=multi-user.target\n' >/etc/systemd/system/web.service
-systemctl enable --now web"""
+SERVICE_LIST = "Register a service while it runs", "Give HAProxy the list"
 NGINX_PID = "systemctl show --property MainPID --value nginx"
 RENEW = "certbot renew --config-dir /mnt/raftfs/letsencrypt --force-renewal --no-random-sleep-on-renew"
 
@@ -127,11 +125,10 @@ def check_interruption(a, b, machine, unit):
     b.wait_for("grep -x of /mnt/raftfs/flags/freeze")
     answer, poller = b.run(GET), b.start(recipe("until ["))
     machine.run(f"systemctl stop {unit}")
-    job, service = b.start("/etc/cron.daily/report"), b.start(recipe("/hold"))
+    job = b.start("/etc/cron.daily/report")
     impatient = "cp -a /etc/cron.daily .\nsed -i s/3600/1/ cron.daily/report\nrun-parts --regex '^(report|rotate)$' cron.daily"
     assert b.attempt(impatient).stdout == "local rotate\n"
     assert not run_certbots_timer(b)
-    assert service.wait(containers.COMMAND_SECONDS) != 0
     assert b.run(GET) == answer
     assert poller.poll() is None
 
@@ -164,21 +161,6 @@ def check_cron_job(a, b):
     assert "local report" not in days
 
 
-def check_registered_service(b):
-    listed = "cat /mnt/raftfs/services/* | grep -c b:80 | grep -x"
-    b.run("cat >/srv/web\nsystemctl restart web", stdin=f"{recipe('/hold')}\nexec sleep 1d")
-    b.wait_for(f"{listed} 2")
-    b.run("systemctl stop web")
-    b.wait_for(f"{listed} 1")
-
-
-def check_registration_after_an_outage(a, b):
-    """The machine b has booted without the cluster, and with an offline cache, so the service's first start fails."""
-    b.wait_for("journalctl -b -u web | grep Failed")
-    a.boot().wait_for("systemctl is-active raftd && systemctl is-active nginx")
-    b.wait_for("pgrep -u www-data -x sleep && grep -x b:80 /mnt/raftfs/.linearizable/services/*")
-
-
 def check_extra_options(b):
     """Checks what mount.md says about /etc/default/mnt-raftfs and a remount."""
 
@@ -195,6 +177,7 @@ def check_extra_options(b):
 def test_the_page(machines):
     a, b = machines
     uses = page("mount-uses.md")
+    uses.remaining = [block for block in uses.remaining if block.headings[-1] not in SERVICE_LIST]
     with contextlib.closing(a.open_shell()) as on_a, contextlib.closing(b.open_shell()) as on_b:
         shells = {"a": on_a, "b": on_b}
         for name in "concepts.md", "replacing.md", "mount.md", "leases-and-locks.md":
@@ -203,20 +186,16 @@ def test_the_page(machines):
             repeat("nginx-servers.md", "Reload nginx and check the result", shell)
         check_fstab_line(a)
         check_extra_options(b)
-        b.run(f"{LOCAL_JOBS}\n{START_SERVICE}\necho on >/mnt/raftfs/flags/freeze")
+        b.run(f"{LOCAL_JOBS}\necho on >/mnt/raftfs/flags/freeze")
         nginx, poller = b.run(NGINX_PID), b.start(recipe("until ["))
         assert poller.poll() is None
         uses.run(shells)
         wait_answer(machines, "open")
         assert poller.wait(containers.COMMAND_SECONDS) == 0
-        check_registered_service(b)
         check_timer(a, b)
         check_renewal(a, b)
         check_cron_job(a, b)
         check_interruption(a, b, a, "raftd")
-        assert a.run("sort /mnt/raftfs/.linearizable/services/*") == "a:80\nb:80\n"
-        on_b.run("exec 9<&-")
-        a.wait_for('test "$(cat /mnt/raftfs/services/*)" = a:80')
     check_interruption(a, b, b, "mnt-raftfs.mount")
     assert run_certbots_timer(b)
     assert (b.run(NGINX_PID), b.run("curl -fsS http://127.0.0.1/")) == (nginx, "local\n")
@@ -227,5 +206,5 @@ def test_the_page(machines):
     a.power_off()
     b.shut_down()
     wait_answer([b.boot()], "open")
-    check_registration_after_an_outage(a, b)
+    a.boot().wait_for("systemctl is-active raftd && systemctl is-active nginx")
     wait_current_certificate(machines)

@@ -5,7 +5,6 @@ import errno
 import fcntl
 import mmap
 import os
-import pathlib
 import re
 import signal
 import stat
@@ -26,7 +25,6 @@ from h2c import field
 users = store_users.users  # a fixture
 
 AUTH = "/etcdserverpb.Auth/"
-JOBS = pathlib.Path(__file__).resolve().parents[3] / "examples" / "jobs"
 
 
 @pytest.fixture
@@ -237,16 +235,15 @@ def test_statvfs_works_for_a_limited_user(users, mount_as):
 
 
 def test_a_user_registers_a_service(mount_as):
-    """examples/jobs/register needs permissions only on the service's directory. The named leases of other users are protected."""
+    """An entry with a lease needs permissions only on the service's directory. The named leases of other users are protected."""
     m, of_root = mount_as("alice", PASSWORD, "prefix=/app/"), mount_as("root", ROOT_PASSWORD)
     os.mkdir(of_root.at(".leases", "taken"))
     write(of_root.at(".leases/taken/keys/secret"), b"1")
-    command = [JOBS / "register", m.path, "web", "10.0.0.1:80", "sleep", "1000"]
-    with subprocess.Popen(command, start_new_session=True) as program:
+    script = "mkdir -p services/web .leases/web; exec 9<.leases/web/hold; echo 10.0.0.1:80 >.leases/web/keys/services/web/a; sleep 1000"
+    with subprocess.Popen(["sh", "-ec", script], cwd=m.path, start_new_session=True) as program:
         try:
             wait_until("it is there", lambda: sh("cat services/web/*", cwd=m.path, check=False).stdout == "10.0.0.1:80\n")
-            name = f"{os.uname().nodename}.{program.pid}"
-            assert {"taken", name} <= set(os.listdir(m.at(".leases")))
+            assert {"taken", "web"} <= set(os.listdir(m.at(".leases")))
             with pytest.raises(FileExistsError):
                 os.mkdir(m.at(".leases", "taken"))
             assert refused(os.rmdir, m.at(".leases", "taken")) and refused(write, m.at(".leases/taken/keys/limit"), b"no")

@@ -7,11 +7,11 @@ import signal
 import subprocess
 
 import pytest
-from conftest import WAIT_SECONDS, read, sh, wait_until, write
-from timers import expire, paused, raftd_cluster  # noqa: F401
+from conftest import WAIT_SECONDS, read, sh, wait_until
+from timers import raftd_cluster  # noqa: F401
 
 JOBS = pathlib.Path(__file__).resolve().parents[3] / "examples" / "jobs"
-COMMANDS = ["once . report", "in-turn . upgrade", "register . web 10.0.0.5:80"]
+COMMANDS = ["once . report", "in-turn . upgrade"]
 
 
 @pytest.fixture
@@ -22,59 +22,6 @@ def nodes(store, mount_on):
 
 def start_job(job, mount, *words):
     return subprocess.Popen([JOBS / job, mount.path, *words], start_new_session=True, stderr=subprocess.PIPE, text=True)
-
-
-def addresses(mount):
-    return sh("cat services/web/* 2>/dev/null | sort", cwd=mount.path).stdout.split()
-
-
-def test_a_service_is_registered_while_its_program_runs(nodes):
-    running = {f"10.0.0.{n}:80": start_job("register", mount, "web", f"10.0.0.{n}:80", "sleep", "1000") for n, mount in enumerate(nodes)}
-    try:
-        wait_until("all are there", lambda: all(addresses(mount) == sorted(running) for mount in nodes))
-        os.killpg(running["10.0.0.1:80"].pid, signal.SIGKILL)
-        wait_until("one is gone", lambda: all(addresses(mount) == ["10.0.0.0:80", "10.0.0.2:80"] for mount in nodes))
-    finally:  # else the mounts stay busy
-        for program in running.values():
-            program.kill()
-            program.communicate()
-    wait_until("all are gone", lambda: not addresses(nodes[1]))
-
-
-def test_a_service_registers_again_after_an_outage_longer_than_its_lease(store, nodes):
-    cut, other = nodes[:2]
-    program = start_job("register", cut, "web", "10.0.0.5:80", "sleep", "1000")
-    try:
-        wait_until("it is there", lambda: addresses(other) == ["10.0.0.5:80"])
-        (lease,) = os.listdir(other.at("services/web"))
-        write(other.at(".leases", lease, "ttl"), b"2\n")
-        lease_id = int(read(other.at(".leases", lease, "id")), 16)
-        with paused(cut):
-            expire(store, lease_id)
-            wait_until("it is gone", lambda: not addresses(other))
-        wait_until("it is back", lambda: addresses(other) == ["10.0.0.5:80"])
-        told = f"ended while it was held, and its files were deleted; create them again name={lease}"
-        wait_until("the log tells of it", lambda: told in pathlib.Path(cut.log_path).read_text())
-    finally:
-        program.kill()
-        program.communicate()
-    wait_until("it went with its program", lambda: not addresses(other))
-
-
-def test_a_service_stays_registered_if_its_program_closes_inherited_descriptors(nodes):
-    closes = "import os, time; os.closerange(3, 256); time.sleep(1000)"
-    program = start_job("register", nodes[0], "web", "10.0.0.6:80", "python3", "-c", closes)
-    try:
-        process = pathlib.Path(f"/proc/{program.pid}")
-        wait_until("it runs", lambda: "python" in os.readlink(process / "exe"))
-        wait_until("it has closed all", lambda: not os.path.lexists(process / "fd" / "9"))
-        children = process / "task" / str(program.pid) / "children"
-        wait_until("the lease is held beside it", lambda: any(os.path.lexists(f"/proc/{n}/fd/9") for n in children.read_text().split()))
-        wait_until("it is there", lambda: addresses(nodes[1]) == ["10.0.0.6:80"])
-    finally:
-        program.kill()
-        program.communicate()
-    wait_until("it went with its program", lambda: not addresses(nodes[1]))
 
 
 def test_a_job_runs_on_one_node(nodes, tmp_path):
@@ -144,18 +91,3 @@ def test_a_command_runs_only_after_an_outage(alone, mount_on, command):
     alone.start()
     wait_until("the mount is back", lambda: read(mount.at(".status", "health")) == b"ok\n")
     assert sh(script).stdout == "ran\n"
-
-
-@pytest.mark.full
-def test_a_service_registers_again_after_a_restart_of_its_mount(store, nodes):
-    restarted, other = nodes[:2]
-    with start_job("register", restarted, "web", "10.0.0.5:80", "sleep", "1000") as program:
-        try:
-            wait_until("it is there", lambda: addresses(other))
-            (lease,) = os.listdir(other.at("services/web"))
-            restarted.kill9()
-            os.rmdir(other.at(".leases", lease))  # instead of waiting for its expiry
-            restarted.start()
-            wait_until("it is back", lambda: addresses(other))
-        finally:
-            os.killpg(program.pid, signal.SIGKILL)

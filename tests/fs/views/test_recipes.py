@@ -18,7 +18,6 @@ import programs
 import pytest
 import raftctl
 import servers
-import tiers
 from conftest import SHELL_SECONDS, wait_until
 
 DOC = pathlib.Path(__file__).resolve().parents[3] / "doc"
@@ -236,28 +235,6 @@ def test_go_back_to_a_revision(shell):
     assert "/app/new" in shell.run(f"good={good}\n" + guide_block("distributing.md", "See what changed, and undo it"))
     shell.run(f"good={good}\n{code}")
     assert shell.run("cd /mnt/raftfs/.linearizable/app; grep -r . * | sort") == "d/x:1\ngone:1\nlimit:1\n"
-
-
-def test_a_service_is_listed_each_time_it_is_started(shell):
-    """Each start comes right after the previous process was killed, whose lease may still exist."""
-    register = guide_block("mount-uses.md", "Register a service while it runs")
-    code = register.replace("/mnt/raftfs", shell.mount.path) + "echo listed; exec sleep 1000"
-    for _ in range(tiers.size(8, 20)):
-        with subprocess.Popen(["bash", "-c", code], stdout=subprocess.PIPE) as service:
-            try:
-                assert service.stdout.readline() == b"listed\n"
-            finally:
-                service.kill()
-    wait_until("they are gone", lambda: not os.listdir(shell.mount.at("services")))
-
-
-def test_only_a_replaced_entry_outlives_its_service(shell):
-    register = guide_block("mount-uses.md", "Register a service while it runs")
-    shell.write("/mnt/raftfs/services/earlier", "earlier\n")
-    for edit in "echo written >", "sed -i s/.*/replaced/":
-        shell.run(f"{register}{edit} /mnt/raftfs/services/${{lease##*/}}")
-    wait_until("the leases have ended", lambda: not os.listdir(shell.mount.at(".leases")))
-    assert shell.run("cat /mnt/raftfs/.linearizable/services/*") == "earlier\nreplaced\n"
 
 
 @pytest.mark.parametrize("failing", ["flock", "cat"])
