@@ -73,6 +73,7 @@ def test_an_entry_outlasts_a_restart_of_its_mount_and_returns_after_its_expiry(s
         written = os.stat(other.linearizable("services/web/b")).st_mtime_ns
         own.kill9()
         own.start()
+        script.stdout.read1(1 << 20)  # skips the earlier rounds
         for _ in range(3):
             assert script.stdout.readline()
         assert os.stat(other.linearizable("services/web/b")).st_mtime_ns == written
