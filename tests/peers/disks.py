@@ -187,16 +187,21 @@ class ThinDisk(Disk):
 
     @contextlib.contextmanager
     def exhausted_for(self, path):
-        """Meanwhile the blocks of that file after its last data cannot be written. The journal keeps its blocks."""
+        """
+        Meanwhile the blocks around the end of that file's data cannot be written. The journal keeps its blocks. The hole starts before
+        the next write, because some kernels' loop devices take a short write for a success. So the file needs three pages of data.
+        """
         page, block = os.statvfs(self.pool).f_bsize, os.statvfs(self.where).f_bsize
         _run("fallocate", "--length", str(self.image.stat().st_size), str(self.image))
         with open(path, "rb") as file:
-            unused = (len(file.read().rstrip(b"\0")) + 4 * page) // block
-            physical = _find_block(file, unused)
-        _run("fallocate", "--punch-hole", "--offset", str(physical * block), "--length", str(4 * page), str(self.image))
-        _run("fallocate", "--length", str(os.statvfs(self.pool).f_bavail * page), str(self.pool / "filler"))
-        yield
-        (self.pool / "filler").unlink()
+            offset = _find_block(file, (len(file.read().rstrip(b"\0")) - 2 * page) // block) * block
+        with open(self.image, "r+b") as image:
+            saved = os.pread(image.fileno(), 8 * page, offset)
+            _run("fallocate", "--punch-hole", "--offset", str(offset), "--length", str(len(saved)), str(self.image))
+            _run("fallocate", "--length", str(os.statvfs(self.pool).f_bavail * page), str(self.pool / "filler"))
+            yield
+            (self.pool / "filler").unlink()
+            os.pwrite(image.fileno(), saved, offset)
 
     def __exit__(self, *_):
         self.unmount()

@@ -19,6 +19,8 @@ def test_a_restart_does_not_build_on_records_that_never_reached_the_disk(raftd, 
         pytest.skip(str(reason))
     with disk, node:
         with node.channel() as channel:
+            servers.wait_version_raised([node])
+            kv.put(channel, b"padding", LARGE)
             kv.put(channel, b"before", b"1")
             (log,) = node.files("member/wal/*.wal")
             with disk.exhausted_for(log):
