@@ -21,7 +21,7 @@ ADDS_UP = {
 }
 LAST_WINS = {
     "raftctl": "allowed-signers auth-jwt-token cacert cert forget from git install key message mode name owner password password-file "
-    "reload render sign state-dir to uninstall user waves",
+    "reload render sign since state-dir to uninstall user waves",
     "raftd": "advertise-client-urls auth-token auto-compaction-mode auto-compaction-retention backup-dir cert-file cipher-suites "
     "client-limits-file config-file data-dir discovery-srv discovery-srv-name initial-advertise-peer-urls initial-cluster "
     "initial-cluster-state initial-cluster-token key-file listen-client-http-urls listen-client-urls listen-metrics-urls listen-peer-urls "

@@ -159,7 +159,7 @@ def test_writes_whose_close_has_failed_do_not_come_later(cluster, mount_on):
     for node in cluster.nodes:
         node.kill9()
     wait_until("the mount has noticed", lambda: b"unreachable" in read(mount.at(".status", "health")))
-    os.write(fd, b"x" * BLOCK)
+    os.pwrite(fd, b"x" * BLOCK, BLOCK)  # a first write at offset 0 would not be buffered
     assert refusal(lambda: os.close(fd)) == errno.EHOSTUNREACH
     cluster.start()
     mount.wait_idle()
