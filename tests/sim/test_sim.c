@@ -66,7 +66,7 @@ static int run_quick_tier(struct workers_options *o, bool has_all_kinds)
     r = run_and_print(o);
     ok = !r.alarms && is_repeatable(*o);
     for (unsigned i = 0; has_all_kinds && !r.alarms && i < SIM_EVENT_COUNT; i++)
-        if (!r.totals.counts[i]) {
+        if (!r.totals.counts[i] && i != COUNT_FORCED_FORKS) { /* only a long run meets that: one in hundreds of forced starts */
             printf("the seeds had no %s; make that more likely\n", event_texts[i]);
             ok = false;
         }
