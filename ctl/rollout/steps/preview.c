@@ -58,8 +58,9 @@ static void append_advice(struct slice dir, struct buf *out)
 
     while (parent_len && dir.data[parent_len - 1] != '/')
         parent_len--;
-    buf_append_text(out, "note: to keep local changes, add them to the source. sync keeps the replaced files for 30 days in edits/ or, "
-                         "before 0.12.0, only until the next change in previous/, displaced/ or added/ in its state directory, by default ");
+    buf_append_text(out,
+                    "note: to keep local changes, add them to the source. sync keeps the replaced files for 30 days in edits/ or, "
+                    "before 0.12.0, only until the next change in previous/, displaced/ or added/ in its state directory, by default ");
     buf_append(out, dir.data, parent_len);
     buf_append_byte(out, '.');
     buf_append_slice(out, slice_behind(dir, parent_len));
