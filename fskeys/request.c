@@ -76,6 +76,16 @@ void txn_if_all_older(struct buf *out, struct slice key, struct slice end, int64
     wire_close(out, opened);
 }
 
+void txn_if_lease(struct buf *out, struct slice key, int64_t lease)
+{
+    size_t opened = wire_open(out, COMPARE);
+
+    wire_uint(out, 2, ETCDSERVERPB__COMPARE__COMPARE_TARGET__LEASE);
+    wire_bytes(out, 3, key);
+    wire_int(out, 8, lease);
+    wire_close(out, opened);
+}
+
 static void if_value(struct buf *out, unsigned result, struct slice key, struct slice value)
 {
     size_t opened = wire_open(out, COMPARE);

@@ -46,6 +46,8 @@ void txn_if_all_mod(struct buf *out, struct slice key, struct slice end, int64_t
 void txn_if_all_older(struct buf *out, struct slice key, struct slice end, int64_t rev);
 void txn_if_value(struct buf *out, struct slice key, struct slice value);
 void txn_if_other_value(struct buf *out, struct slice key, struct slice value);
+/* Compares the lease of a key. An absent key has the lease 0. */
+void txn_if_lease(struct buf *out, struct slice key, int64_t lease);
 enum txn_branch { TXN_THEN = 2, TXN_ELSE = 3 };
 /* lease: to be attached to, 0: none; LEASE_KEPT: the one it has (the key must be there). */
 #define LEASE_KEPT (-1)
