@@ -8,6 +8,13 @@
  * written (raftd/node/services/rollback.h). Writing the key needs write permission on the whole directory, and the transaction
  * cannot reach outside it (raftd/state/auth/rollback_rules.h).
  *
+ * The transaction may name no lease in a put. So the nested transaction that restores an expiring file holds another one:
+ *
+ *     if lease(FILE) == LEASE then put FILE and its attributes, else delete what the publication has written
+ *
+ * The comparison never holds, because a publication writes no lease. The leader replaces it by the lease of the put if it can
+ * (raftd/node/services/rollback_leases.h).
+ *
  * A rollback that is too large for a transaction is staged, and the value is then a
  * raftfs.StagedRollback (proto/tree.proto). Pure.
  */

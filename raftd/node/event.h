@@ -22,8 +22,9 @@ enum node_event_kind {
     NODE_OPERATOR_ACTED,
 
     /* Changes that need a confirmation (rollback.h). */
-    NODE_ROLLBACK_STARTED, /* rev: it was not confirmed and is rolled back */
-    NODE_ROLLBACK_FAILED,  /* rev, why */
+    NODE_ROLLBACK_STARTED,  /* rev: it was not confirmed and is rolled back */
+    NODE_ROLLBACK_FAILED,   /* rev, why */
+    NODE_ROLLBACK_LEFT_OUT, /* rev, file: an expiring file has not returned */
 
     /* This member's wall clock. */
     NODE_CLOCK_IS_WRONG,  /* ahead_ns: writes get the majority's time instead */
@@ -76,6 +77,7 @@ struct node_event {
     const struct principal *principal;
     const char *act;  /* named like the etcdctl command */
     const char *whom; /* the user or role concerned, as the client sent it; or NULL */
+    const char *file; /* escaped for display */
     raft_index index;
     mvcc_rev rev, compact_rev, others_compact_rev;
     unsigned count, of;

@@ -45,6 +45,7 @@ libnode_a_SOURCES = \
 	raftd/node/services/compare.c raftd/node/services/compare.h \
 	raftd/node/services/divergence.c raftd/node/services/divergence.h \
 	raftd/node/services/rollback.c raftd/node/services/rollback.h \
+	raftd/node/services/rollback_leases.c raftd/node/services/rollback_leases.h \
 	raftd/node/services/scrub.c raftd/node/services/scrub.h \
 	raftd/node/services/version_upgrade.c raftd/node/services/version_upgrade.h \
 	raftd/node/snapshot/backup.c raftd/node/snapshot/backup.h \

@@ -52,16 +52,14 @@ static void allocate_subjects(struct node *n)
 
 static void free_subjects(struct node *n)
 {
-    void *subjects[] = {n->applying,    n->requests,  n->clocks,    n->disk,  n->commit_marks, n->lessor,   n->compaction,
-                        n->kept_hashes, n->snapshots, n->comparing, n->scrub, n->upgrade,      n->rollback, n->advance,
-                        n->ahead};
+    void *subjects[] = {n->applying,  n->requests,  n->clocks, n->disk,    n->commit_marks, n->lessor,  n->compaction, n->kept_hashes,
+                        n->snapshots, n->comparing, n->scrub,  n->upgrade, n->rollback,     n->advance, n->ahead};
 
     for (size_t i = 0; i < sizeof subjects / sizeof *subjects; i++)
         free(subjects[i]);
 }
 
-enum status node_new(const struct node_options *options, struct node **ret_node,
-                     struct error *ret_error)
+enum status node_new(const struct node_options *options, struct node **ret_node, struct error *ret_error)
 {
     struct node *n = mem_zero(sizeof *n);
     struct raft_status status;
@@ -111,6 +109,7 @@ void node_free(struct node *n)
     mvcc_release(&n->comparing->hashing.hold);
     kept_hashes_fini(n);
     buf_fini(&n->rollback->due.key);
+    buf_fini(&n->rollback->due.leases.left_out);
     raft_free(n->raft);
     arena_fini(&n->arena);
     chunk_table_fini(&n->reserve_users);
@@ -294,8 +293,7 @@ static void notice_changes(struct node *n)
     struct raft_status now;
 
     raft_get_status(n->raft, &now);
-    if (now.role == n->last_status.role && now.leader == before &&
-        now.hard.term == n->last_status.hard.term)
+    if (now.role == n->last_status.role && now.leader == before && now.hard.term == n->last_status.hard.term)
         return;
     if (now.leader != before)
         requests_on_leader(n, before, now.leader);

@@ -127,6 +127,9 @@ struct event_type event_describe(const struct node_event *e, const char *data_di
         ROW(NODE_ROLLBACK_STARTED, LOG_NOTICE, "rollback.started", "rolling back a publication that was not confirmed in time" REV, e->rev);
         ROW(NODE_ROLLBACK_FAILED, LOG_WARNING, "rollback.failed",
             "cannot roll back an unconfirmed publication; undo it with raftctl revert" REV WHY, e->rev, e->why);
+        ROW(NODE_ROLLBACK_LEFT_OUT, LOG_NOTICE, "rollback.file_left_out",
+            "an expiring file is not restored, because its lease has ended or the publisher may not use it" REV " file=%s", e->rev,
+            e->file);
 
         ROW(NODE_CLOCK_IS_WRONG, LOG_WARNING, "node.clock_skew",
             "this member's clock differs from the majority's, whose time writes now get; check NTP ahead_s=%" PRId64,

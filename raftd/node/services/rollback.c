@@ -24,6 +24,7 @@
 #define SCAN_INTERVAL_NS NS_PER_S /* at most; a scan is skipped if no pending key has changed or expired */
 #define POLL_NS (5 * NS_PER_MS)   /* between ticks while a proposal is in flight */
 #define DELETE_KEY_FIELD 1        /* of a DeleteRangeRequest */
+#define LEASE_FAILURES_MAX 8u     /* after these, a rollback runs without its expiring files */
 
 /* ---- the transaction ---- */
 
@@ -47,8 +48,8 @@ static void set_revision(Etcdserverpb__TxnRequest *txn, mvcc_rev rev)
     set_revisions(txn->failure, txn->n_failure, rev);
 }
 
-/* Encodes a transaction that, if the key is unchanged, deletes it and runs `txn`. `txn` may be NULL. */
-static void write_payload(struct slice key, mvcc_rev rev, Etcdserverpb__TxnRequest *txn, struct buf *ret_payload)
+/* Encodes a transaction that, if the key is unchanged, deletes it unless keeps_key, and runs `txn`. `txn` may be NULL. */
+static void write_payload(struct slice key, mvcc_rev rev, bool keeps_key, Etcdserverpb__TxnRequest *txn, struct buf *ret_payload)
 {
     ProtobufCBinaryData name = {.len = key.len, .data = (uint8_t *)(uintptr_t)key.data};
     Etcdserverpb__TxnRequest outer = ETCDSERVERPB__TXN_REQUEST__INIT;
@@ -66,8 +67,8 @@ static void write_payload(struct slice key, mvcc_rev rev, Etcdserverpb__TxnReque
     second.request_txn = txn;
     outer.compare = compares;
     outer.n_compare = 1;
-    outer.success = ops;
-    outer.n_success = txn ? 2 : 1;
+    outer.success = ops + keeps_key;
+    outer.n_success = (size_t)!keeps_key + (txn != NULL);
     buf_commit(ret_payload,
                etcdserverpb__txn_request__pack(&outer, buf_reserve(ret_payload, etcdserverpb__txn_request__get_packed_size(&outer))));
 }
@@ -134,12 +135,28 @@ static bool next_attempt(struct due_rollback *d, enum status st)
 {
     enum rollback_attempt last = st == ST_REQUEST_TOO_LARGE ? ROLLBACK_DELETE_LONG_KEY : ROLLBACK_DELETE_KEY;
 
+    if (st != ST_OK && d->leases.has_any && d->lease_failures < LEASE_FAILURES_MAX) { /* a lease may have ended since the proposal */
+        d->lease_failures++;
+        return true;
+    }
+    if (d->is_prelude && is_rejection(st)) {
+        d->is_prelude_done = true;
+        return true;
+    }
     if (!is_rejection(st) || d->attempt >= last)
         return false;
     if (d->attempt == ROLLBACK_RUN)
         d->why = status_text(st);
     d->attempt++;
     return true;
+}
+
+static void report_left_out(struct node *n, const struct due_rollback *d)
+{
+    for (struct slice rest = buf_slice(&d->leases.left_out); rest.len;) {
+        const char *file = (const char *)slice_cut_at(&rest, 0).data;
+        node_report_event(n, &(struct node_event){.kind = NODE_ROLLBACK_LEFT_OUT, .rev = d->rev, .file = file});
+    }
 }
 
 static void on_done(void *arg, enum status st, struct slice answer)
@@ -152,6 +169,12 @@ static void on_done(void *arg, enum status st, struct slice answer)
     r->is_in_flight = false;
     if (next_attempt(d, st))
         return;
+    if (st == ST_OK)
+        report_left_out(n, d);
+    if (st == ST_OK && d->is_prelude) {
+        d->is_prelude_done = true;
+        return;
+    }
     if (st == ST_OK)
         r->next_ns = n->now_ns;
     else if (!n->requests->stopping)
@@ -175,7 +198,7 @@ static enum status propose(struct node *n, struct due_rollback *d, const struct 
     request = request_new_write(n, as, p->kind, p->payload, INT64_MAX, on_done, n);
     if (!request)
         return ST_REQUEST_TOO_LARGE;
-    if (runs || d->why)
+    if ((runs && !d->lease_failures && !d->is_prelude_done) || d->why)
         node_report_event(n,
                           &(struct node_event){.kind = runs ? NODE_ROLLBACK_STARTED : NODE_ROLLBACK_FAILED, .rev = d->rev, .why = d->why});
     d->why = NULL;
@@ -185,9 +208,35 @@ static enum status propose(struct node *n, struct due_rollback *d, const struct 
     return ST_OK;
 }
 
+static enum status write_run(struct node *n, struct due_rollback *d, struct slice author, Etcdserverpb__TxnRequest *txn,
+                             struct buf *ret_payload)
+{
+    set_revision(txn, d->rev);
+    rollback_attach_leases(&n->state, author, d->lease_failures < LEASE_FAILURES_MAX, txn, &d->leases);
+    write_payload(buf_slice(&d->key), d->rev, d->is_prelude, txn, ret_payload);
+    return validate(n, buf_slice(ret_payload));
+}
+
+/* A commit cannot name a lease, so the expiring files of a staged rollback precede it. Their conditions make a repetition harmless. */
+static bool write_prelude(struct node *n, struct due_rollback *d, struct slice directory, struct slice value, struct slice author,
+                          struct buf *ret_payload)
+{
+    Etcdserverpb__TxnRequest *txn;
+
+    if (d->attempt != ROLLBACK_RUN || d->is_prelude_done)
+        return false;
+    txn = rollback_parse_expiring(&n->state, directory, value, &n->arena);
+    d->is_prelude = txn != NULL;
+    if (txn && write_run(n, d, author, txn, ret_payload) == ST_OK)
+        return true;
+    d->is_prelude = false;
+    buf_clear(ret_payload);
+    return false;
+}
+
 /* Encodes the current attempt. If the rollback cannot run, this moves on to deleting its key. */
 static enum command_kind write_attempt(struct node *n, struct due_rollback *d, struct slice directory, struct slice value,
-                                       struct buf *ret_payload)
+                                       struct slice author, struct buf *ret_payload)
 {
     struct stored_rollback stored = {0};
     enum status st;
@@ -199,19 +248,19 @@ static enum command_kind write_attempt(struct node *n, struct due_rollback *d, s
     if (!rollback_parse(&n->state, directory, value, &n->arena, &stored)) {
         d->why = "the stored rollback transaction is invalid or was not written by raftctl";
     } else if (stored.chunks && d->attempt != ROLLBACK_DELETE_KEY) {
+        if (write_prelude(n, d, directory, value, author, ret_payload))
+            return COMMAND_TXN;
         write_commit(d, directory, stored.chunks, ret_payload);
         return COMMAND_COMMIT;
     } else if (d->attempt == ROLLBACK_RUN) {
-        set_revision(stored.txn, d->rev);
-        write_payload(buf_slice(&d->key), d->rev, stored.txn, ret_payload);
-        st = validate(n, buf_slice(ret_payload));
+        st = write_run(n, d, author, stored.txn, ret_payload);
         if (st == ST_OK)
             return COMMAND_TXN;
         d->why = status_text(st);
     }
     d->attempt = ROLLBACK_DELETE_KEY;
     buf_clear(ret_payload);
-    write_payload(buf_slice(&d->key), d->rev, NULL, ret_payload);
+    write_payload(buf_slice(&d->key), d->rev, false, NULL, ret_payload);
     return COMMAND_TXN;
 }
 
@@ -224,11 +273,14 @@ static enum status try_attempt(struct node *n, struct due_rollback *d)
     enum command_kind kind;
     int64_t seconds;
 
+    buf_clear(&d->leases.left_out);
+    d->leases = (struct rollback_leases){.left_out = d->leases.left_out};
+    d->is_prelude = false;
     if (!pending_parse(buf_slice(&d->key), &directory, &seconds) || mvcc_get(n->state.store, buf_slice(&d->key), 0, true, &kv) != ST_OK ||
         kv.mod_rev != d->rev)
         return ST_NOT_FOUND;
     buf_append_slice(&author, kv.author);
-    kind = write_attempt(n, d, directory, kv.value, &payload);
+    kind = write_attempt(n, d, directory, kv.value, buf_slice(&author), &payload);
     arena_reset(&n->arena);
     return propose(n, d, &(struct proposal){.kind = kind, .payload = buf_slice(&payload)}, buf_slice(&author));
 }
@@ -262,7 +314,7 @@ static void scan_key(void *arg, const struct mvcc_kv *kv, struct slice directory
     if (deadline_ns > clocks_now(n) && !PLANTED(rollback_runs_early))
         return;
     if (!buf_len(&d->key) || runs_before(d, user, deadline_ns, next_user)) {
-        *d = (struct due_rollback){.key = d->key, .rev = kv->mod_rev, .user = user, .deadline_ns = deadline_ns};
+        *d = (struct due_rollback){.key = d->key, .leases = d->leases, .rev = kv->mod_rev, .user = user, .deadline_ns = deadline_ns};
         if (PLANTED(rollback_dropped))
             d->attempt = ROLLBACK_DELETE_KEY;
         buf_clear(&d->key);

@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include "mvcc/mvcc.h"
+#include "raftd/node/services/rollback_leases.h"
 
 struct node;
 
@@ -35,6 +36,11 @@ struct due_rollback {
     int64_t deadline_ns; /* by the wall clock */
     enum rollback_attempt attempt;
     const char *why; /* it cannot run; NULL for ROLLBACK_RUN, and once that has been reported */
+    /* Expiring files: */
+    struct rollback_leases leases; /* of the last proposal */
+    unsigned lease_failures;       /* of such proposals */
+    bool is_prelude;               /* the last proposal has only the expiring files of a staged rollback, and leaves the key */
+    bool is_prelude_done;
 };
 
 struct rollback {

@@ -207,6 +207,53 @@ static void an_invalid_rollback_does_not_block_others(void **state)
     close_node();
 }
 
+/* Appends an operation that restores an absent file with the lease LEASE, in the form of proto/pending.h. */
+static void add_expiring(struct buf *txn, const char *key)
+{
+    size_t op = wire_open(txn, SUCCESS), step = wire_open(txn, OP_TXN);
+    size_t inner_op = wire_open(txn, SUCCESS), file = wire_open(txn, OP_TXN), compare = wire_open(txn, COMPARE);
+
+    wire_uint(txn, 2, ETCDSERVERPB__COMPARE__COMPARE_TARGET__LEASE);
+    wire_text(txn, 3, key);
+    wire_int(txn, 8, LEASE);
+    wire_close(txn, compare);
+    add_put(txn, slice_of_text(key), slice_of_text("old"));
+    wire_close(txn, file);
+    wire_close(txn, inner_op);
+    wire_close(txn, step);
+    wire_close(txn, op);
+}
+
+static void a_lease_that_ends_after_the_proposal_does_not_fail_the_rest(void **state)
+{
+    struct buf undo = {0}, key = {0}, txn = {0}, grant = {0}, revoke = {0};
+
+    (void)state;
+    begin();
+    wire_int(&grant, 1, 10ll * SECONDS);
+    wire_int(&grant, 2, LEASE);
+    propose(COMMAND_LEASE_GRANT, buf_slice(&grant));
+    add_expiring(&undo, "/app/web");
+    add_undo(&undo, "/app/a");
+    pending_key(slice_of_text("/app/"), SECONDS, &key);
+    add_put(&txn, slice_of_text("/app/a"), slice_of_text("new"));
+    add_put(&txn, buf_slice(&key), buf_slice(&undo));
+    propose(COMMAND_TXN, buf_slice(&txn));
+    pass(SECONDS - 1);
+    wire_int(&revoke, 1, LEASE);
+    assert_int_equal(node_propose(node, NULL, COMMAND_LEASE_REVOKE, buf_slice(&revoke), INT64_MAX, on_done, NULL, NULL), ST_OK);
+    pass(4); /* its first tick is at the deadline, and still finds the lease */
+    assert_int_equal(node->rollback->due.lease_failures, 1);
+    assert_true(has("/app/a", "old") && !has("/app/web", "old") && !count_pending());
+    assert_non_null(event_of(NODE_ROLLBACK_LEFT_OUT));
+    buf_fini(&undo);
+    buf_fini(&key);
+    buf_fini(&txn);
+    buf_fini(&grant);
+    buf_fini(&revoke);
+    close_node();
+}
+
 /* Stores one chunk for /app/, which puts "old" to /app/a. */
 static void put_chunk(void)
 {
@@ -414,6 +461,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_confirmed_publish_stays, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_rollback_outside_its_directory_does_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_invalid_rollback_does_not_block_others, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_lease_that_ends_after_the_proposal_does_not_fail_the_rest, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_rejected_staged_rollback_does_not_drop_another_of_its_revision, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_staged_rollback_gets_a_budget, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_chunk_that_was_written_after_the_pending_key_does_not_run, set_up, tear_down),

@@ -46,6 +46,10 @@ static const struct {
      LOG_WARNING,
      "rollback.failed",
      "cannot roll back an unconfirmed publication; undo it with raftctl revert rev=7 why=\"no\""},
+    {{.kind = NODE_ROLLBACK_LEFT_OUT, .rev = 7, .file = "/app/web1"},
+     LOG_NOTICE,
+     "rollback.file_left_out",
+     "an expiring file is not restored, because its lease has ended or the publisher may not use it rev=7 file=/app/web1"},
 
     {{.kind = NODE_CLOCK_IS_WRONG, .ahead_ns = -3600 * NS_PER_S},
      LOG_WARNING,
