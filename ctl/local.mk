@@ -20,6 +20,7 @@ libctl_a_SOURCES = \
 	ctl/client/secret.h \
 	ctl/client/sorted.h \
 	ctl/client/table.c ctl/client/table.h \
+	ctl/client/lease_probe.c ctl/client/lease_probe.h \
 	ctl/client/staged_commit.c ctl/client/staged_commit.h \
 	ctl/client/step_list.c ctl/client/step_list.h \
 	ctl/client/store_view.c ctl/client/store_view.h \
@@ -47,6 +48,7 @@ libctl_a_SOURCES = \
 	ctl/tree/tree.c ctl/tree/tree.h \
 	ctl/tree/tree_diff.c ctl/tree/tree_diff.h \
 	ctl/tree/undo.c ctl/tree/undo.h \
+	ctl/tree/undo_leases.c ctl/tree/undo_leases.h \
 	ctl/rollout/hosts/fleet.c ctl/rollout/hosts/fleet.h \
 	ctl/rollout/hosts/hidden_parents.c ctl/rollout/hosts/hidden_parents.h \
 	ctl/rollout/hosts/host_notes.c ctl/rollout/hosts/host_notes.h \

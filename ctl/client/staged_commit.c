@@ -125,7 +125,7 @@ static enum status probe(struct upload *u, int64_t *ret_rev, struct error *ret_e
     staging_key(u->s->directory, 0, 0, &key);
     u->upload_checks_size = !u->s->is_dry_run && !is_worth_probing(u->largest_bytes);
     encode_chunk(&u->largest, u->largest && !u->upload_checks_size, &chunk);
-    txn_batch_put(&batch, buf_slice(&key), slice_behind(buf_slice(&chunk), u->upload_checks_size ? 0 : u->largest_extra_bytes));
+    txn_batch_put(&batch, buf_slice(&key), slice_behind(buf_slice(&chunk), u->upload_checks_size ? 0 : u->largest_extra_bytes), 0);
     st = txn_batch_commit(&batch, u->client, ret_rev, ret_error);
     if (st == ST_PERMISSION_DENIED)
         st = client_explain_denial(u->client, ADVICE_READ_WRITE, u->s->directory, ret_error);
@@ -281,12 +281,15 @@ static enum status upload_steps(struct upload *u, const struct step_list *l, Raf
 static enum status upload_rollback(struct upload *u, struct error *ret_error)
 {
     Raftfs__StagedRollback rollback = RAFTFS__STAGED_ROLLBACK__INIT;
+    Raftfs__ExpiringRollback expiring = RAFTFS__EXPIRING_ROLLBACK__INIT;
     Raftfs__Chunks chunks = RAFTFS__CHUNKS__INIT;
     CLEANUP(buf_fini) struct buf key = {0}, value = {0};
 
     RETURN_IF_ERROR(upload_steps(u, u->s->rollback, &chunks, ret_error));
     rollback.chunks = &chunks;
     append_message(&rollback.base, &value);
+    expiring.txn = field_of_slice(u->s->expiring);
+    append_message(&expiring.base, &value);
     pending_key(u->s->directory, u->s->confirm_seconds, &key);
     step_list_put(u->s->head, buf_slice(&key), arena_copy(&u->s->head->arena, buf_slice(&value)));
     return ST_OK;

@@ -19,6 +19,7 @@ struct staged_commit {
     int64_t confirm_seconds;    /* 0: no rollback */
     bool is_dry_run;            /* check sizes, permissions and free space, and change nothing */
     bool is_rollback;           /* it undoes a failed publication, so an interrupt (interrupt.h) does not stop it */
+    struct slice expiring;      /* the transaction of a raftfs.ExpiringRollback; may be empty */
 };
 
 /* Returns whether the store is raftd at cluster version 5 or later. Returns false if its status cannot be read. */

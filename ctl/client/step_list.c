@@ -6,6 +6,11 @@
 #include "common/mem.h"
 #include "proto/fields.h"
 
+struct step {
+    Raftfs__Step message; /* must be first: the list points to it */
+    int64_t lease;
+};
+
 void step_list_init(struct step_list *l)
 {
     *l = (struct step_list){0};
@@ -18,14 +23,29 @@ void step_list_fini(struct step_list *l)
     arena_fini(&l->arena);
 }
 
-void step_list_begin(struct step_list *l, bool is_required)
+void step_list_borrow(struct step_list *l, Raftfs__Step *s)
 {
-    Raftfs__Step *s = arena_alloc(&l->arena, sizeof *s);
-
-    raftfs__step__init(s);
-    s->required = is_required;
     l->list = mem_grow(l->list, &l->cap, l->count + 1, sizeof(Raftfs__Step *));
     l->list[l->count++] = s;
+}
+
+void step_list_begin(struct step_list *l, bool is_required)
+{
+    struct step *s = arena_alloc(&l->arena, sizeof *s);
+
+    *s = (struct step){.message = RAFTFS__STEP__INIT};
+    s->message.required = is_required;
+    step_list_borrow(l, &s->message);
+}
+
+void step_list_attach(struct step_list *l, int64_t lease)
+{
+    ((struct step *)l->list[l->count - 1])->lease = lease;
+}
+
+int64_t step_lease(const Raftfs__Step *s)
+{
+    return ((const struct step *)s)->lease;
 }
 
 static Raftfs__Condition *add_condition(struct step_list *l, struct slice from, struct slice end)
@@ -84,4 +104,15 @@ void step_list_delete(struct step_list *l, struct slice key)
 void step_list_else_put(struct step_list *l, struct slice key, struct slice value)
 {
     add_write(l, false, key)->value = field_of_slice(value);
+}
+
+void step_list_add_removal(struct step_list *l, const Raftfs__Step *s, bool deletes)
+{
+    step_list_begin(l, s->required);
+    for (size_t i = 0; i < s->n_conditions; i++) {
+        const Raftfs__Condition *c = s->conditions[i];
+        step_list_if_rev(l, slice_of_field(c->key), slice_of(NULL, 0), c->max_rev);
+        if (deletes && c->max_rev)
+            step_list_delete(l, slice_of_field(c->key));
+    }
 }

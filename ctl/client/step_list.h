@@ -29,5 +29,14 @@ void step_list_put(struct step_list *l, struct slice key, struct slice value);
 void step_list_delete(struct step_list *l, struct slice key);
 /* Adds a put for the case that a condition fails. */
 void step_list_else_put(struct step_list *l, struct slice key, struct slice value);
+/* Attaches the key of the step's first write, which is a put, to a lease. Only a transaction can carry that. */
+void step_list_attach(struct step_list *l, int64_t lease);
+/* Returns that lease for a step of any list, or 0. */
+int64_t step_lease(const Raftfs__Step *s);
+
+/* Appends a step of another list, which must outlive this one. */
+void step_list_borrow(struct step_list *l, Raftfs__Step *s);
+/* Appends a step with the conditions of `s`, which are on single keys. If `deletes`, it deletes those of them that exist. */
+void step_list_add_removal(struct step_list *l, const Raftfs__Step *s, bool deletes);
 
 #endif

@@ -39,9 +39,9 @@ static void note_written(struct txn_batch *c, struct slice key)
         c->written.end--;
 }
 
-void txn_batch_put(struct txn_batch *c, struct slice key, struct slice value)
+void txn_batch_put(struct txn_batch *c, struct slice key, struct slice value, int64_t lease)
 {
-    txn_put(&c->writes, TXN_THEN, key, value, 0);
+    txn_put(&c->writes, TXN_THEN, key, value, lease);
     note_written(c, key);
     if (value.len > c->largest_bytes && key.data[0] == '/') {
         c->largest = key;
@@ -85,9 +85,9 @@ static size_t count_fields(struct slice fields)
 }
 
 /* The key lies in the lock namespace of c->key: a user who may write that may write it, and no deleted range contains it. */
-static void put_absent_key(const struct txn_batch *c, struct buf *txn)
+static void put_absent_key(const struct txn_batch *c, enum txn_branch branch, struct buf *txn)
 {
-    size_t op = wire_open(txn, TXN_ELSE), put = wire_open(txn, PB_REQUEST_OP_REQUEST_PUT);
+    size_t op = wire_open(txn, branch), put = wire_open(txn, PB_REQUEST_OP_REQUEST_PUT);
     CLEANUP(buf_fini) struct buf key = {0};
 
     buf_append(&key, LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES);
@@ -115,7 +115,7 @@ static void encode(const struct txn_batch *c, struct buf *txn)
             buf_clear(&leaf);
             buf_append_slice(&leaf, take_fields(is_condition ? &conditions : &writes, fanout));
             if (is_condition)
-                put_absent_key(c, &leaf);
+                put_absent_key(c, TXN_ELSE, &leaf);
             txn_nest(&middle, TXN_THEN, buf_slice(&leaf));
         }
         txn_nest(txn, c->is_dry_run ? TXN_ELSE : TXN_THEN, buf_slice(&middle));
@@ -203,6 +203,18 @@ static enum status send_batch(const struct txn_batch *c, struct client *client, 
     RETURN_IF_ERROR(rpc_call(client, RPC_TXN, buf_slice(&txn), &arena, &r, ret_error));
     *ret_rev = r->header->revision;
     return ST_OK;
+}
+
+enum status txn_batch_probe(struct txn_batch *c, struct client *client, struct error *ret_error)
+{
+    int64_t rev = 0;
+    enum status st;
+
+    put_absent_key(c, TXN_THEN, &c->writes);
+    st = send_batch(c, client, &rev, ret_error);
+    if (st == ST_PERMISSION_DENIED)
+        return explain_failure(c, client, st, ret_error);
+    return st == ST_KEY_NOT_FOUND ? ST_OK : st;
 }
 
 enum status txn_batch_commit(struct txn_batch *c, struct client *client, int64_t *ret_rev, struct error *ret_error)

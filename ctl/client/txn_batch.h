@@ -26,8 +26,8 @@ struct txn_batch {
 };
 
 void txn_batch_fini(struct txn_batch *c);
-/* Append a write, and record its key for error messages. */
-void txn_batch_put(struct txn_batch *c, struct slice key, struct slice value);
+/* Append a write, and record its key for error messages. The lease is as for txn_put. */
+void txn_batch_put(struct txn_batch *c, struct slice key, struct slice value, int64_t lease);
 void txn_batch_delete(struct txn_batch *c, struct slice from, struct slice end);
 
 /*
@@ -35,6 +35,8 @@ void txn_batch_delete(struct txn_batch *c, struct slice from, struct slice end);
  * failed and nothing changed. After any failure other than a rejection the outcome is unknown, and the error message says so.
  */
 enum status txn_batch_commit(struct txn_batch *c, struct client *client, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
+/* Sends the writes in a transaction that fails after them. Returns ST_OK if the store has accepted them all. Call it once. */
+enum status txn_batch_probe(struct txn_batch *c, struct client *client, struct error *ret_error) MUST_CHECK;
 
 #define OUTCOME_UNKNOWN "The outcome is unknown: all changes were committed, or none; check with raftctl log"
 /* Sets the message for a value that does not fit into a request. */

@@ -18,12 +18,13 @@
 #include "ctl/rollout/hosts/hidden_parents.h"
 #include "ctl/rollout/hosts/host_notes.h"
 #include "ctl/rollout/plan/lock.h"
+#include "ctl/rollout/records/edit_text.h"
 #include "ctl/rollout/steps/procedure.h"
 #include "ctl/sign/signing.h"
 #include "ctl/tree/moment.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
-#include "ctl/tree/undo.h"
+#include "ctl/tree/undo_leases.h"
 #include "proto/attributes.h"
 
 struct reverter {
@@ -228,10 +229,28 @@ static enum status stop_rollbacks(struct reverter *r, const struct undo *u, stru
     return st == ST_OK ? st : error_set(ret_error, st, "the files are reverted, but a rollback may change them again: %s", why.text);
 }
 
-static void explain(const struct revert_request *q)
+static void print_discarded(const struct revert_request *q, const struct undo *u)
+{
+    CLEANUP(buf_fini) struct buf names = {0};
+    size_t left_count = 0;
+
+    for (struct edit *e = q->edits->list; e < q->edits->list + q->edits->count; e++) {
+        e->is_left_out |= undo_leaves_out(u, e->key);
+        left_count += e->is_left_out;
+    }
+    if (!q->redo || left_count == q->edits->count)
+        return;
+    edits_describe(q->edits, EDITS_RECENT, &names);
+    printf("discarded: the edits to %s\n%s", buf_text(&names), q->redo);
+}
+
+static void explain(const struct revert_request *q, const struct undo *u)
 {
     fputs(q->explanation, stdout);
+    if (q->edits)
+        print_discarded(q, u);
     fflush(stdout);
+    undo_print_leases(u);
     if (q->warnings)
         fputs(q->warnings, stderr);
 }
@@ -275,7 +294,7 @@ static enum status conclude(struct reverter *r, const struct undo *u, const stru
     enum status st;
 
     printf("revision %" PRId64 ": %zu change%s undone\n", rev, u->count, u->count == 1 ? "" : "s");
-    explain(r->q);
+    explain(r->q, u);
     host_notes_warn_vanished(&r->fleet, ch, r->client);
     st = stop_rollbacks(r, u, ret_error);
     if (!r->q->edits) /* the files are reverted even if a rollback could not be stopped */
@@ -305,7 +324,7 @@ static enum status apply(struct reverter *r, struct undo *u, int64_t read_rev, s
         return conclude(r, u, &ch, rev, ret_error);
     undo_summarize(u, r->client, &summary);
     summary_print(&summary);
-    explain(r->q);
+    explain(r->q, u);
     return ST_OK;
 }
 
@@ -369,7 +388,7 @@ static enum status conclude_unchanged(struct reverter *r, const struct undo *u, 
         return ST_OK;
     if (!r->q->is_dry_run)
         printf("revision %" PRId64 ": nothing to change\n", rev);
-    explain(r->q);
+    explain(r->q, u);
     warn_of_link(r);
     RETURN_IF_ERROR(stop_rollbacks(r, u, ret_error));
     RETURN_IF_ERROR(warn_of_waves(r, u->top, ret_error));
@@ -407,6 +426,7 @@ static enum status try_revert_edits(struct reverter *r, struct error *ret_error)
         if (edits_find_base(e, u.list[i].key) == r->q->base)
             u.list[kept++] = u.list[i];
     u.count = kept;
+    RETURN_IF_ERROR(undo_check_leases(&u, r->client, ret_error));
     RETURN_IF_ERROR(u.count ? apply(r, &u, e->rev, ret_error) : conclude_unchanged(r, &u, e->rev, ret_error));
     if (!r->is_done && r->is_confined == was_confined)
         return error_set(ret_error, ST_BUSY, "other clients kept changing these files, so their edits were not undone; retry");
@@ -424,6 +444,8 @@ static enum status try_revert(struct reverter *r, struct error *ret_error)
         return error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, r->q->rev,
                          newest);
     RETURN_IF_ERROR(revert_read(&u, r->q, r->client, newest, ret_error));
+    if (r->q->is_to) /* for one revision, revert_read has done that */
+        RETURN_IF_ERROR(undo_check_leases(&u, r->client, ret_error));
     return u.count ? apply(r, &u, newest, ret_error) : conclude_unchanged(r, &u, newest, ret_error);
 }
 

@@ -19,6 +19,7 @@ struct revert_request {
     /* Only for undo --edits, which leaves the live publication as it is, and fails with ST_BUSY if the files have changed again: */
     const struct edits *edits;
     const struct edit_base *base; /* only its files are reverted */
+    const char *redo;             /* the line to print after the list of the discarded edits; NULL: print neither */
 };
 
 /* Commits the revert, prints its revision and, if requested, waits for the hosts. Blocks. */

@@ -11,6 +11,7 @@
 #include "ctl/sign/signing.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/path_history.h"
+#include "ctl/tree/undo_leases.h"
 #include "proto/attributes.h"
 
 /* ---- one revision ---- */
@@ -67,12 +68,14 @@ static enum status read_one(struct undo *u, const struct revert_request *q, stru
         return error_set(ret_error, ST_NOT_FOUND,
                          "revision %" PRId64 " changed nothing at that path; raftctl log lists the revisions that did", q->rev);
     if (q->is_forced)
-        return ST_OK;
+        return undo_check_leases(u, c, ret_error);
     RETURN_IF_ERROR(rollback_history_find(c, q->key, q->rev, &is_rollback, ret_error));
     if (is_rollback) {
         buf_printf(&problem, "revision %" PRId64 " is the rollback of a publication that failed or was not confirmed", q->rev);
         return refuse(u, c, buf_text(&problem), "restore the publication", ret_error);
     }
+    RETURN_IF_ERROR(undo_check_leases(u, c, ret_error));
+    RETURN_IF_ERROR(undo_forget_expired(u, c, ret_error));
     describe_outdated(u, &problem);
     if (!buf_len(&problem))
         return ST_OK;

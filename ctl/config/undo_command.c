@@ -135,6 +135,20 @@ static void append_files(const struct undo *edits, struct buf *out)
         buf_printf(out, " and %zu more", edits->count - EDITS_NAMED_MAX);
 }
 
+/* What becomes of an expiring file depends on its lease, and the revert names those that it leaves out. */
+static void drop_expiring(struct undo *edits)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < edits->count; i++) {
+        const Mvccpb__KeyValue *old = key_set_find(edits->before, edits->list[i].key), *now = key_set_find(edits->now, edits->list[i].key);
+        const Mvccpb__KeyValue *first = old ? old : now;
+        if (!first || !first->lease)
+            edits->list[kept++] = edits->list[i];
+    }
+    edits->count = kept;
+}
+
 /* Explains which files have changed between two revisions. Returns their number in *ret_count. */
 static enum status explain_edits(struct undoer *u, const char *label, int64_t from_rev, int64_t to_rev, size_t *ret_count,
                                  struct error *ret_error)
@@ -143,6 +157,7 @@ static enum status explain_edits(struct undoer *u, const char *label, int64_t fr
 
     RETURN_IF_ERROR(undo_read_since(&edits, u->client, u->prefix, from_rev, to_rev, ret_error));
     *ret_count = edits.count;
+    drop_expiring(&edits);
     if (!edits.count)
         return ST_OK;
     buf_printf(&u->explanation, "%s: the edits after revision %" PRId64 " to ", label, from_rev);

@@ -61,7 +61,7 @@ static enum status check_possible(const struct edits *e, struct client *c, struc
     return error_set(ret_error, ST_STALE, "nothing was undone, because %s", buf_text(&advice));
 }
 
-static enum status explain(const struct revert_request *q, const char *path, struct client *c, struct buf *out, struct error *ret_error)
+static enum status explain(const struct revert_request *q, struct client *c, struct buf *out, struct error *ret_error)
 {
     CLEANUP(records_fini) struct records rs = {0};
     const struct record *live;
@@ -73,13 +73,6 @@ static enum status explain(const struct revert_request *q, const char *path, str
         record_describe(live, out);
         buf_append_text(out, q->edits->count ? "\n" : ", which has no edits\n");
     }
-    if (!q->edits->count)
-        return ST_OK;
-    buf_append_text(out, "discarded: the edits to ");
-    edits_describe(q->edits, EDITS_RECENT, out);
-    buf_append_byte(out, '\n');
-    if (!q->is_dry_run)
-        buf_printf(out, "to redo: raftctl revert --to %" PRId64 " %s\n", q->edits->rev, path);
     return ST_OK;
 }
 
@@ -136,7 +129,7 @@ static enum status skip_if_needless(struct revert_request *q, struct client *c, 
 
 static enum status revert_base(struct revert_request q, bool is_last, const char *path, struct client *c, struct error *ret_error)
 {
-    CLEANUP(buf_fini) struct buf explanation = {0}, warnings = {0};
+    CLEANUP(buf_fini) struct buf explanation = {0}, warnings = {0}, redo = {0};
 
     q.key = q.base->prefix;
     q.rev = q.base->files_rev;
@@ -144,7 +137,10 @@ static enum status revert_base(struct revert_request q, bool is_last, const char
     if (!q.base->edit_count)
         RETURN_IF_ERROR(skip_if_needless(&q, c, ret_error));
     if (is_last)
-        RETURN_IF_ERROR(explain(&q, path, c, &explanation, ret_error));
+        RETURN_IF_ERROR(explain(&q, c, &explanation, ret_error));
+    if (!q.is_dry_run)
+        buf_printf(&redo, "to redo: raftctl revert --to %" PRId64 " %s\n", q.edits->rev, path);
+    q.redo = is_last ? buf_text(&redo) : NULL;
     q.explanation = buf_text(&explanation);
     q.warnings = buf_text(&warnings);
     return revert_run(&q, c, ret_error);

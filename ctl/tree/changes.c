@@ -1,18 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/tree/changes.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/cleanup.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "ctl/client/lease_probe.h"
 #include "ctl/client/staged_commit.h"
 #include "ctl/client/txn_batch.h"
+#include "ctl/tree/path.h"
 #include "proto/attributes.h"
 #include "proto/pending.h"
 
 #define TXN_PARTS_CEILING (3 * (size_t)TXN_OPS_CEILING) /* the most conditions and operations that any member accepts */
 #define NESTING_PARTS 3                                 /* a nested transaction and two writes */
+#define EXPIRING_PARTS 4                /* for an expiring file: another nested transaction, its comparison and two deletes */
+#define EXPIRING_BYTES_MAX (256u << 10) /* of the expiring files in a staged rollback, which its pending key holds */
+#define EXPIRING_FILES_MAX 500u
 
 void changes_init(struct changes *ch, struct slice directory, bool is_dry_run)
 {
@@ -74,13 +80,14 @@ static void encode_conditions(const Raftfs__Step *s, struct buf *txn)
     }
 }
 
-static void encode_writes(Raftfs__Write *const *writes, size_t count, enum txn_branch branch, struct buf *txn)
+/* The lease is that of the first write. */
+static void encode_writes(Raftfs__Write *const *writes, size_t count, int64_t lease, enum txn_branch branch, struct buf *txn)
 {
     for (size_t i = 0; i < count; i++)
         if (writes[i]->remove)
             txn_delete(txn, branch, slice_of_field(writes[i]->key), NO_END);
         else
-            txn_put(txn, branch, slice_of_field(writes[i]->key), slice_of_field(writes[i]->value), 0);
+            txn_put(txn, branch, slice_of_field(writes[i]->key), slice_of_field(writes[i]->value), i ? 0 : lease);
 }
 
 /* Appends a step that is not required, as a nested transaction if it has conditions. */
@@ -89,11 +96,32 @@ static void encode_optional(const Raftfs__Step *s, struct buf *txn)
     struct buf nested = {0}, *out = s->n_conditions ? &nested : txn;
 
     encode_conditions(s, out);
-    encode_writes(s->success, s->n_success, TXN_THEN, out);
-    encode_writes(s->failure, s->n_failure, TXN_ELSE, out);
+    encode_writes(s->success, s->n_success, step_lease(s), TXN_THEN, out);
+    encode_writes(s->failure, s->n_failure, 0, TXN_ELSE, out);
     if (s->n_conditions)
         txn_nest(txn, TXN_THEN, buf_slice(&nested));
     buf_fini(&nested);
+}
+
+static struct slice file_of(const Raftfs__Step *s)
+{
+    return slice_of_field(s->success[0]->key);
+}
+
+/* Appends the step of a stored rollback that has a lease, in the form of proto/pending.h. */
+static void encode_expiring(const Raftfs__Step *s, struct buf *txn)
+{
+    CLEANUP(buf_fini) struct buf step = {0}, file = {0};
+    CLEANUP(step_list_fini) struct step_list removal = {0};
+
+    step_list_init(&removal);
+    step_list_add_removal(&removal, s, true);
+    txn_if_lease(&file, file_of(s), step_lease(s));
+    encode_writes(s->success, s->n_success, 0, TXN_THEN, &file);
+    encode_writes(removal.list[0]->success, removal.list[0]->n_success, 0, TXN_ELSE, &file);
+    encode_conditions(s, &step);
+    txn_nest(&step, TXN_THEN, buf_slice(&file));
+    txn_nest(txn, TXN_THEN, buf_slice(&step));
 }
 
 /* What the changes do to a key of the base. */
@@ -115,7 +143,7 @@ static void add_step(const struct changes *ch, const Raftfs__Step *s, struct bas
         struct slice key = slice_of_field(s->success[i]->key);
         struct base_key *mark = &marks[ch->base ? key_set_lower_bound(ch->base, key) : 0];
         if (!s->success[i]->remove) {
-            txn_batch_put(batch, key, slice_of_field(s->success[i]->value));
+            txn_batch_put(batch, key, slice_of_field(s->success[i]->value), i ? 0 : step_lease(s));
             mark->follows_put = true;
         } else if (mark->is_guarded && key_set_find(ch->base, key)) {
             mark->is_deleted = true;
@@ -178,16 +206,19 @@ static enum status add_rollback(const struct changes *ch, struct txn_batch *batc
     size_t parts = NESTING_PARTS;
 
     for (size_t i = 0; i < ch->rollback.count; i++)
-        parts += NESTING_PARTS + ch->rollback.list[i]->n_conditions;
+        parts += NESTING_PARTS + ch->rollback.list[i]->n_conditions + (step_lease(ch->rollback.list[i]) ? EXPIRING_PARTS : 0);
     if (parts > TXN_PARTS_CEILING)
         return error_set(ret_error, ST_TOO_MANY_OPS,
                          "--confirm: %zu files and directories change, too many for one rollback; publish one subdirectory at a time, or "
                          "without --confirm, or upgrade all members to raftd 0.3.0",
                          ch->rollback.count);
     for (size_t i = 0; i < ch->rollback.count; i++)
-        encode_optional(ch->rollback.list[i], &txn);
+        if (step_lease(ch->rollback.list[i]))
+            encode_expiring(ch->rollback.list[i], &txn);
+        else
+            encode_optional(ch->rollback.list[i], &txn);
     pending_key(ch->directory, ch->confirm_seconds, &key);
-    txn_batch_put(batch, buf_slice(&key), buf_slice(&txn));
+    txn_batch_put(batch, buf_slice(&key), buf_slice(&txn), 0);
     return ST_OK;
 }
 
@@ -211,6 +242,117 @@ static enum status commit_txn(const struct changes *ch, struct leased_put *extra
     return ST_OK;
 }
 
+/* ---- as a staged commit, whose steps cannot name a lease ---- */
+
+struct split {
+    struct step_list steps, rollback; /* for the staged commit */
+    struct step_list leased;          /* the steps that follow it */
+    struct buf expiring;              /* the part of the rollback that is stored as a transaction */
+};
+
+static void split_fini(struct split *p)
+{
+    step_list_fini(&p->steps);
+    step_list_fini(&p->rollback);
+    step_list_fini(&p->leased);
+    buf_fini(&p->expiring);
+}
+
+static void warn_of_file(const Raftfs__Step *s, const char *effect, const char *reason)
+{
+    CLEANUP(buf_fini) struct buf path = {0};
+
+    key_to_path(file_of(s), &path);
+    fprintf(stderr, "raftctl: warning: %s %s, because %s\n", buf_text(&path), effect, reason);
+}
+
+static void split_rollback(const struct changes *ch, struct split *p)
+{
+    size_t count = 0;
+
+    p->rollback.restores = ch->rollback.restores;
+    for (size_t i = 0; i < ch->rollback.count; i++) {
+        Raftfs__Step *s = ch->rollback.list[i];
+        bool fits;
+        if (!step_lease(s)) {
+            step_list_borrow(&p->rollback, s);
+            continue;
+        }
+        fits = count < EXPIRING_FILES_MAX && buf_len(&p->expiring) + raftfs__step__get_packed_size(s) <= EXPIRING_BYTES_MAX;
+        count += fits;
+        if (fits)
+            encode_expiring(s, &p->expiring);
+        else if (!ch->is_dry_run)
+            warn_of_file(s, "would not return with the automatic rollback", "that has no space for more expiring files");
+        step_list_add_removal(&p->rollback, s, !fits);
+    }
+}
+
+/* The staged commit keeps the conditions of the steps that it leaves out. */
+static void split_init(struct split *p, const struct changes *ch)
+{
+    step_list_init(&p->steps);
+    step_list_init(&p->rollback);
+    step_list_init(&p->leased);
+    p->steps.restores = ch->steps.restores;
+    for (size_t i = 0; i < ch->steps.count; i++) {
+        Raftfs__Step *s = ch->steps.list[i];
+        step_list_borrow(step_lease(s) ? &p->leased : &p->steps, s);
+        if (step_lease(s))
+            step_list_add_removal(&p->steps, s, false);
+    }
+    split_rollback(ch, p);
+}
+
+/* Skips the steps whose files have changed again. */
+static enum status commit_optional(Raftfs__Step *const *steps, size_t count, struct client *c, struct error *ret_error)
+{
+    CLEANUP(txn_batch_fini) struct txn_batch batch = {0};
+    int64_t rev = 0;
+
+    for (size_t i = 0; i < count; i++)
+        encode_optional(steps[i], &batch.writes);
+    return txn_batch_commit(&batch, c, &rev, ret_error);
+}
+
+/* The staged commit is in effect, so a failure only leaves files out. A refusal splits the steps, to find those that cause it. */
+static void commit_leased(Raftfs__Step *const *steps, size_t count, struct client *c)
+{
+    CLEANUP(step_list_fini) struct step_list removal = {0};
+    struct error why;
+    enum status st = commit_optional(steps, count, c, &why);
+
+    step_list_init(&removal);
+    if (count > 1 && (lease_is_refusal(st) || status_has_rule(st, RETRY_SMALLER))) {
+        commit_leased(steps, count / 2, c);
+        commit_leased(steps + count / 2, count - count / 2, c);
+    } else if (lease_is_refusal(st)) {
+        warn_of_file(steps[0], "is not restored", lease_explain_refusal(st));
+        step_list_add_removal(&removal, steps[0], true);
+        if (removal.list[0]->n_success && commit_optional(removal.list, 1, c, &why) != ST_OK)
+            warn_of_file(steps[0], "may still exist", why.text);
+    } else {
+        for (size_t i = 0; st != ST_OK && i < count; i++)
+            warn_of_file(steps[i], "may not be restored", why.text);
+    }
+}
+
+static enum status commit_staged(struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error)
+{
+    CLEANUP(split_fini) struct split p = {0};
+    struct staged_commit s = {ch->directory, &ch->head, &p.steps, &p.rollback, ch->confirm_seconds, ch->is_dry_run, ch->is_rollback, {0}};
+
+    split_init(&p, ch);
+    s.expiring = buf_slice(&p.expiring);
+    ch->was_staged = true;
+    if (ch->extra && !ch->extra->old_rev && rpc_revoke_lease(c, ch->extra->lease, NULL) == ST_OK)
+        ch->extra->lease = 0;
+    RETURN_IF_ERROR(staged_commit_run(&s, c, ret_rev, ret_error));
+    if (*ret_rev && p.leased.count && !ch->is_dry_run)
+        commit_leased(p.leased.list, p.leased.count, c);
+    return ST_OK;
+}
+
 /* ---- choosing the encoding ---- */
 
 /* Returns whether the changes exceed every transaction limit that raftd can have. Each deletion may save the condition of a guarded key. */
@@ -231,14 +373,21 @@ static bool needs_staging(const struct changes *ch)
     return parts > TXN_PARTS_CEILING + saved || bytes > (size_t)REQUEST_BYTES_CEILING;
 }
 
-static enum status commit_staged(struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error)
+static bool has_unusable_lease(const struct step_list *steps, struct client *c)
 {
-    struct staged_commit s = {ch->directory, &ch->head, &ch->steps, &ch->rollback, ch->confirm_seconds, ch->is_dry_run, ch->is_rollback};
+    CLEANUP(free_cleanup) struct lease_use *uses = mem_alloc((steps->count + 1) * sizeof *uses);
+    struct error ignored; /* the caller reports the failure of its commit */
+    size_t count = 0;
 
-    ch->was_staged = true;
-    if (ch->extra && !ch->extra->old_rev && rpc_revoke_lease(c, ch->extra->lease, NULL) == ST_OK)
-        ch->extra->lease = 0;
-    return staged_commit_run(&s, c, ret_rev, ret_error);
+    for (size_t i = 0; i < steps->count; i++)
+        if (step_lease(steps->list[i]) && step_lease(steps->list[i]) != LEASE_KEPT)
+            uses[count++] = (struct lease_use){.lease = step_lease(steps->list[i]), .key = file_of(steps->list[i])};
+    if (lease_probe(c, uses, count, &ignored) != ST_OK)
+        return false;
+    for (size_t i = 0; i < count; i++)
+        if (uses[i].refusal != ST_OK)
+            return true;
+    return false;
 }
 
 static bool may_be_about_extra(enum status st)
@@ -256,6 +405,10 @@ enum status changes_commit(struct changes *ch, struct client *c, int64_t *ret_re
     st = commit_txn(ch, ch->extra, c, ret_rev, ret_error);
     if (status_has_rule(st, RETRY_SMALLER) && ch->steps.count && staged_commit_is_supported(c))
         return commit_staged(ch, c, ret_rev, ret_error);
+    if (lease_is_refusal(st) && has_unusable_lease(&ch->steps, c)) {
+        *ret_rev = 0;
+        return ST_OK;
+    }
     return ch->extra && may_be_about_extra(st) ? commit_txn(ch, NULL, c, ret_rev, ret_error) : st;
 }
 

@@ -41,7 +41,8 @@ void changes_rebase(struct changes *ch, const struct key_set *base);
 
 /*
  * Commits the changes; do not repeat that if was_staged. Blocks. *ret_rev is the new revision, the current one after a dry run, or 0 if a
- * required condition failed and nothing changed. The error message says if the outcome is unknown.
+ * required condition failed, or the lease of a step is no longer usable, and nothing changed. The error message says if the outcome is
+ * unknown. The steps with a lease follow a staged commit in further revisions, and a warning names each file for which that fails.
  */
 enum status changes_commit(struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
 /* Fails as a dry run would, but sends only the largest value if that proves enough. The changes can still be committed. Blocks. */

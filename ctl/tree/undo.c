@@ -146,6 +146,12 @@ static enum status read_old_and_current(struct undo *u, struct client *c, struct
     return read_state(u, c, true, &u->own_now, ret_error);
 }
 
+/* A service that registers again gets another lease, which is no change. */
+static bool has_same_content(const Mvccpb__KeyValue *old, const Mvccpb__KeyValue *now)
+{
+    return !old->lease == !now->lease && slice_equal(value_of(old), value_of(now));
+}
+
 /* Moves the files that differ from their old state to the front, and returns their number. */
 static size_t keep_different(struct undo *u)
 {
@@ -154,7 +160,7 @@ static size_t keep_different(struct undo *u)
     for (size_t i = 0; i < u->count; i++) {
         struct undo_file f = u->list[i];
         const Mvccpb__KeyValue *old = key_set_find(u->before, f.key), *now = key_set_find(u->now, f.key);
-        f.is_changed = !old != !now || (old && !slice_equal(value_of(old), value_of(now)));
+        f.is_changed = !old != !now || (old && !has_same_content(old, now));
         f.are_attributes_changed = !has_same_attributes(u, &f);
         if (f.is_changed || f.are_attributes_changed)
             u->list[kept++] = f;
@@ -168,6 +174,7 @@ enum status undo_read_since(struct undo *u, struct client *c, struct slice key, 
     enum status st = read_old_and_current(u, c, key, old_rev, current_rev, ret_error);
     size_t kept = st == ST_OK ? keep_different(u) : 0;
 
+    u->is_since = true;
     u->same_count = u->count - kept;
     u->count = kept;
     return st;
@@ -209,6 +216,7 @@ enum status undo_save(struct undo *u, struct client *c, const struct changes *ch
 void undo_fini(struct undo *u)
 {
     free(u->list);
+    free(u->left);
     key_set_fini(&u->own_before);
     key_set_fini(&u->own_now);
     arena_fini(&u->arena);
@@ -241,11 +249,17 @@ struct undo_step {
     int64_t rev; /* current mod revision; 0: the key is absent */
     enum { UNDO_NOTHING, UNDO_PUT, UNDO_DELETE } act;
     struct slice value;
+    int64_t lease; /* as for txn_put */
 };
 
 struct undo_steps {
     struct undo_step file, attributes;
 };
+
+static bool exists_after_undo(const struct undo *u, const struct undo_file *f)
+{
+    return f->fate != FATE_EXPIRED && key_set_find(f->is_changed ? u->before : u->now, f->key);
+}
 
 /* Returns the file's old attributes with the file ID `id`, encoded for the restored key, or an empty slice if it needs none. */
 static struct slice old_attributes(struct undo *u, const struct undo_file *f, const struct entry *before, const struct entry *now,
@@ -364,13 +378,16 @@ static void undo_find_steps(struct undo *u, const struct undo_file *f, struct un
     struct undo_steps s = {.file = {.key = f->key, .rev = rev_of(now.kv)},
                            .attributes = {.key = f->attributes, .rev = rev_of(key_set_find(u->now, f->attributes))}};
 
-    if (f->is_changed && before.kv) {
+    if (f->fate == FATE_EXPIRED) {
+        s.file.act = UNDO_DELETE;
+    } else if (f->is_changed && before.kv) {
         s.file.act = UNDO_PUT;
         s.file.value = value_of(before.kv);
+        s.file.lease = f->fate == FATE_KEEPS_LEASE ? LEASE_KEPT : before.kv->lease;
     } else if (f->is_changed && now.kv) {
         s.file.act = UNDO_DELETE;
     }
-    if (f->is_changed ? before.kv : now.kv)
+    if (exists_after_undo(u, f))
         restore_attributes(u, f, &before, now, &s);
     else if (s.attributes.rev)
         s.attributes.act = UNDO_DELETE;
@@ -441,7 +458,7 @@ static size_t undo_list_stamps(struct undo *u, struct undo_stamp **ret_list)
     size_t kept = 0;
 
     for (size_t i = 0; i < u->count; i++)
-        if (u->list[i].is_changed && !key_set_find(u->before, u->list[i].key) != !key_set_find(u->now, u->list[i].key))
+        if (!exists_after_undo(u, &u->list[i]) != !key_set_find(u->now, u->list[i].key))
             add_stamps(u, &s, u->list[i].key);
     if (s.count)
         qsort(s.list, s.count, sizeof *s.list, order_slices);
@@ -500,6 +517,7 @@ static struct slice build_steps(struct undo *u, bool is_required, struct step_li
         undo_find_steps(u, &u->list[i], &s);
         s.attributes.value = arena_copy(&steps->arena, s.attributes.value); /* the steps may outlive u */
         step_list_begin(steps, is_required);
+        step_list_attach(steps, s.file.lease);
         stage_step(steps, &s.file, is_required);
         stage_step(steps, &s.attributes, is_required);
     }
@@ -603,7 +621,7 @@ static struct summary_line summarize_file(struct undo *u, struct client *c, cons
     struct undo_steps s;
 
     undo_find_steps(u, f, &s);
-    if (f->is_changed ? !before.kv : !now.kv)
+    if (!exists_after_undo(u, f))
         line.new_mode = 0;
     else if (s.attributes.act == UNDO_PUT)
         line.new_mode = before.mode;

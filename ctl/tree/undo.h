@@ -9,6 +9,15 @@
 
 #include "ctl/tree/tree_diff.h"
 
+/* What leases mean for the undo of a file (undo_leases.h). */
+enum undo_fate {
+    FATE_UNDONE,      /* it returns with its old lease, if it had one */
+    FATE_KEEPS_LEASE, /* it still has that lease, and keeping it needs no permission */
+    FATE_EXPIRED,     /* that lease is not usable, so the file is deleted */
+    FATE_ABSENT,      /* it is gone and stays so; it leaves the list */
+    FATE_SPARED,      /* it stays as it is, and leaves the list */
+};
+
 struct undo_file {
     struct slice key;        /* a file's key or a directory's prefix; must be first, for order_slices */
     struct slice attributes; /* its attribute key */
@@ -17,6 +26,7 @@ struct undo_file {
     bool are_attributes_changed, are_attributes_removed;
     mode_t written_mode; /* in those attributes, or 0; known only after undo_save */
     bool is_restricted;  /* the undo takes readers from a directory above it; known only once the steps are built */
+    enum undo_fate fate;
 };
 
 struct undo {
@@ -25,9 +35,12 @@ struct undo {
     struct slice top;       /* the path being undone, as a directory prefix */
     bool is_confined;       /* write nothing above top, where the user may lack permission */
     bool is_saved;          /* by undo_save: the undo keeps the attributes that others have set since the revision */
+    bool is_since;          /* by undo_read_since */
     struct undo_file *list; /* sorted */
     size_t count, cap;
-    size_t same_count; /* undo_read_since: the files that have changed, but are as they were, and so are not listed */
+    size_t same_count;      /* undo_read_since: the files that have changed, but are as they were, and so are not listed */
+    struct undo_note *left; /* the expiring files that are not undone, sorted (undo_leases.h) */
+    size_t left_count, left_cap;
     /* The keys of all listed files, before the revision and now. They point to the own_ fields or to the caller's sets. */
     const struct key_set *before, *now;
     struct key_set own_before, own_now;

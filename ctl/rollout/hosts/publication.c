@@ -7,6 +7,7 @@
 #include "common/mem.h"
 #include "ctl/client/sorted.h"
 #include "ctl/tree/editor_files.h"
+#include "ctl/tree/undo_leases.h"
 #include "proto/attributes.h"
 #include "proto/signature_key.h"
 
@@ -182,6 +183,7 @@ enum status publication_undo(struct publication *p, struct client *c, const stru
     struct undo *u = &p->saved;
     struct undo_file *all = u->list;
     size_t count = u->count;
+    enum status st;
 
     RETURN_IF_ERROR(undo_read_now(u, c, ret_error));
     RETURN_IF_ERROR(check_at(p, c, u->now->rev, reverts, ret_liveness, ret_error));
@@ -193,9 +195,13 @@ enum status publication_undo(struct publication *p, struct client *c, const stru
     for (size_t i = 0; i < count; i++)
         if (lower_bound(p, all[i].key)->is_live)
             u->list[u->count++] = all[i];
-    undo_build(u, false, ret_changes);
+    st = undo_check_leases(u, c, ret_error);
+    if (st == ST_OK && u->count)
+        undo_build(u, false, ret_changes);
+    if (!u->count)
+        ret_liveness->live_count = 0;
     free(u->list);
     u->list = all; /* a lost file can be live again at the next attempt */
     u->count = count;
-    return ST_OK;
+    return st;
 }

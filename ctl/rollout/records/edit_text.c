@@ -13,6 +13,8 @@ void edits_describe(const struct edits *e, enum edit_selection selection, struct
         const struct edit *edit = &e->list[i];
         if ((selection == EDITS_OLD && !edit->is_old) || (selection == EDITS_RECENT && !edit->is_recent))
             continue;
+        if (edit->is_left_out)
+            continue;
         count++;
         if (count > EDITS_NAMED_MAX)
             continue;

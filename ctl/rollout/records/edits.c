@@ -150,7 +150,8 @@ static void add_edit(struct edits *e, struct edit_base *b, struct slice key, con
     if (edits_find_base(e, key) != b)
         return;
     e->list = mem_grow(e->list, &e->cap, e->count + 1, sizeof *e->list);
-    e->list[e->count++] = (struct edit){arena_copy(&e->arena, key), old ? author_of(e, old) : slice_of(NULL, 0), b, old != NULL, !old};
+    e->list[e->count++] =
+        (struct edit){arena_copy(&e->arena, key), old ? author_of(e, old) : slice_of(NULL, 0), b, old != NULL, !old, false};
     e->has_old |= old != NULL;
     e->has_recent |= !old;
     b->edit_count++;

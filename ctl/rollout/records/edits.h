@@ -27,6 +27,7 @@ struct edit {
     struct slice key, author; /* the author is printable, and may be empty */
     const struct edit_base *base;
     bool is_old, is_recent; /* a file can have both kinds of edit */
+    bool is_left_out;       /* by undo --edits, because of a lease */
 };
 
 struct edits {

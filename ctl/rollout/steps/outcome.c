@@ -10,6 +10,7 @@
 #include "ctl/rollout/plan/lock.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
+#include "ctl/tree/undo_leases.h"
 
 #define REASON_BYTES_MAX 700 /* the rest of an error message is for the state and the next step */
 
@@ -250,8 +251,12 @@ static enum status poll_rollback(void *arg, struct poll_round *p, struct error *
     struct liveness live = {0};
 
     RETURN_IF_ERROR(try_rollback(r, &live, ret_error));
-    if (r->rollback_rev)
-        printf("revision %" PRId64 ": %zu change%s undone\n", r->rollback_rev, live.live_count, live.live_count == 1 ? "" : "s");
+    if (r->rollback_rev) {
+        size_t count = live.live_count - r->publication.saved.left_count;
+
+        printf("revision %" PRId64 ": %zu change%s undone\n", r->rollback_rev, count, count == 1 ? "" : "s");
+        undo_print_leases(&r->publication.saved);
+    }
     r->wanted_rev = r->rollback_rev ? r->rollback_rev : live.read_rev;
     p->is_done = r->rollback_rev || r->successor_rev || !live.live_count;
     if (!p->is_done && is_late(r, p))
