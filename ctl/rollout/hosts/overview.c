@@ -85,6 +85,10 @@ static void append_progress(const struct overview *o, struct buf *out)
         buf_append_text(out, ": the hosts check the candidate");
     if (soak_left_s(o))
         buf_printf(out, ", soaking, %s left", units_format_seconds(soak_left_s(o)).text);
+    if (o->rollout->is_abandoned) {
+        buf_append_text(out, "\nThat publisher is gone. ");
+        stored_plan_advise_abort(o->rollout, o->prefix, out);
+    }
     buf_append_byte(out, '\n');
 }
 

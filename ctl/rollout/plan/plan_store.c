@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "common/cleanup.h"
+#include "common/units.h"
 #include "ctl/rollout/plan/candidate.h"
 #include "ctl/tree/path.h"
 
@@ -48,17 +49,59 @@ void stored_plan_fini(struct stored_plan *s)
     key_set_fini(&s->keys);
 }
 
+/* Returns whether the directory may have a lock. The user of a subdirectory may read that key only without its value. */
+static bool may_have_lock(const struct stored_plan *s, struct client *c, struct slice prefix)
+{
+    CLEANUP(key_set_fini) struct key_set k = {0};
+    const Mvccpb__KeyValue *lock = NULL;
+    struct error ignored; /* the result is only for advice */
+
+    key_set_init(&k);
+    k.rev = s->keys.rev;
+    k.is_keys_only = true;
+    return read_part(&k, c, prefix, PART_LOCK, &lock, &ignored) != ST_OK || lock;
+}
+
+/* Only the published directory has a driver key. The plan of a subdirectory belongs to the lock of one of its parents. */
+void stored_plan_check_publisher(struct stored_plan *s, struct client *c, struct slice prefix)
+{
+    if (!s->is_current || s->plan.is_check_only) /* a check ends together with its lock */
+        return;
+    if (s->driver_rev) {
+        s->is_abandoned = !may_have_lock(s, c, prefix);
+        return;
+    }
+    s->is_abandoned = true;
+    while (s->is_abandoned && prefix.len > 1) {
+        prefix = parent_prefix(prefix);
+        s->is_abandoned = !may_have_lock(s, c, prefix);
+    }
+}
+
 void stored_plan_describe(const struct stored_plan *s, struct slice prefix, struct buf *out)
 {
     const struct plan *p = &s->plan;
 
     buf_append_slice(out, p->by);
-    buf_append_text(out, p->is_check_only ? " is checking " : " is rolling out ");
+    if (s->is_abandoned)
+        buf_append_text(out, " was rolling out ");
+    else
+        buf_append_text(out, p->is_check_only ? " is checking " : " is rolling out ");
     buf_append_slice(out, p->what);
     buf_append_text(out, p->is_check_only ? " for " : " to ");
     key_to_shell_path(prefix, out);
-    if (s->progress.wave)
+    if (s->is_abandoned)
+        buf_append_text(out, ", but that publisher is gone");
+    else if (s->progress.wave)
         buf_printf(out, ", and is in wave %" PRId64 " of %" PRId64, s->progress.wave, s->progress.wave_count);
+}
+
+void stored_plan_advise_abort(const struct stored_plan *s, struct slice prefix, struct buf *out)
+{
+    buf_printf(out, "Its rollout ends at most %s after its last contact (--hold). To end it at once, run raftctl rollout ",
+               units_format_seconds(s->plan.hold_s).text);
+    key_to_shell_path(prefix, out);
+    buf_append_text(out, " --abort");
 }
 
 enum status stored_plan_refuse(const struct stored_plan *s, struct slice prefix, struct error *ret_error)
@@ -66,7 +109,12 @@ enum status stored_plan_refuse(const struct stored_plan *s, struct slice prefix,
     CLEANUP(buf_fini) struct buf text = {0};
 
     stored_plan_describe(s, prefix, &text);
-    buf_append_text(&text, "; nothing was published. Wait for the end, or run raftctl rollout ");
+    buf_append_text(&text, "; nothing was published. ");
+    if (s->is_abandoned) {
+        stored_plan_advise_abort(s, prefix, &text);
+        return error_set(ret_error, ST_BUSY, "%s", buf_text(&text));
+    }
+    buf_append_text(&text, "Wait for the end, or run raftctl rollout ");
     key_to_shell_path(prefix, &text);
     return error_set(ret_error, ST_BUSY, "%s --abort", buf_text(&text));
 }
@@ -84,6 +132,7 @@ enum status plan_check_none(struct client *c, struct slice prefix, struct error 
         st = stored_plan_read(&s, c, prefix, ret_error);
     if (st != ST_OK)
         return st == ST_PERMISSION_DENIED ? ST_OK : st;
+    stored_plan_check_publisher(&s, c, prefix);
     return s.is_current && !s.plan.is_check_only ? stored_plan_refuse(&s, prefix, ret_error) : ST_OK;
 }
 

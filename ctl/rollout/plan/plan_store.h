@@ -13,13 +13,18 @@ struct stored_plan {
     int64_t plan_rev, driver_rev; /* mod revisions; plan_rev is also set for a plan that is not valid */
     int64_t lease;                /* of the plan, or of a deleted one whose subdirectories may still have their plans; else 0 */
     bool is_current;              /* see plan_is_current */
+    bool is_abandoned;            /* its publisher is gone; set by stored_plan_check_publisher */
 };
 
 /* Call stored_plan_fini even after a failure. */
 enum status stored_plan_read(struct stored_plan *s, struct client *c, struct slice prefix, struct error *ret_error) MUST_CHECK;
 void stored_plan_fini(struct stored_plan *s);
+/* Sets s->is_abandoned if the publisher of a current plan has lost its lock. It stays false if the user cannot find that out. */
+void stored_plan_check_publisher(struct stored_plan *s, struct client *c, struct slice prefix);
 /* Appends who is rolling out what, and how far the rollout is. */
 void stored_plan_describe(const struct stored_plan *s, struct slice prefix, struct buf *out);
+/* Appends how to end an abandoned rollout, as a sentence without its full stop. */
+void stored_plan_advise_abort(const struct stored_plan *s, struct slice prefix, struct buf *out);
 /* Fails with ST_BUSY, and gives that description. */
 enum status stored_plan_refuse(const struct stored_plan *s, struct slice prefix, struct error *ret_error);
 /* Calls stored_plan_refuse if hosts may be running a candidate of this tree. A user who may not read plans is not refused. */

@@ -135,6 +135,8 @@ static enum status ensure_plan(struct driver *d, struct site *site, const struct
         site->plan_id = old.plan.id;
         return ST_OK;
     }
+    /* This publisher holds the lock, which also covers the subdirectories. */
+    old.is_abandoned = site->prefix.len > d->roster->prefix.len && !old.plan.is_check_only;
     if (old.is_current)
         return stored_plan_refuse(&old, site->prefix, ret_error);
     return create_plan(d, site, steps, base_rev, old.plan_rev, ret_error);

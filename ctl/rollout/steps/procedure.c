@@ -51,6 +51,7 @@ void rollout_fini(struct rollout *r)
 struct turn {
     struct rollout *rollout;
     struct buf holder;   /* describes the rollout that is in the way */
+    struct buf advice;   /* how to end that rollout if its publisher is gone; otherwise empty */
     struct plan running; /* the rollout of the same change, without its texts; its ID is 0 if there is none */
     bool has_waited;
 };
@@ -58,6 +59,7 @@ struct turn {
 static void turn_fini(struct turn *t)
 {
     buf_fini(&t->holder);
+    buf_fini(&t->advice);
 }
 
 static bool has_same_candidate(const struct plan *own, const struct plan *p)
@@ -73,9 +75,13 @@ static enum status try_turn(struct turn *t, struct error *ret_error)
 
     t->running = (struct plan){0};
     buf_clear(&t->holder);
+    buf_clear(&t->advice);
     RETURN_IF_ERROR(stored_plan_read(&s, r->client, r->prefix, ret_error));
     if (s.is_current && !has_same_candidate(&r->driver.plan, &s.plan)) {
+        stored_plan_check_publisher(&s, r->client, r->prefix);
         stored_plan_describe(&s, r->prefix, &t->holder);
+        if (s.is_abandoned)
+            stored_plan_advise_abort(&s, r->prefix, &t->advice);
         return ST_OK;
     }
     if (s.is_current)
@@ -90,7 +96,7 @@ static enum status poll_turn(void *arg, struct poll_round *p, struct error *ret_
 {
     struct turn *t = arg;
     struct rollout *r = t->rollout;
-    bool had_waited = t->has_waited;
+    bool had_waited = t->has_waited, had_advice = buf_len(&t->advice) > 0;
 
     if (outcome_is_interrupted(r, p))
         return ST_OK;
@@ -98,11 +104,12 @@ static enum status poll_turn(void *arg, struct poll_round *p, struct error *ret_
     RETURN_IF_ERROR(try_turn(t, ret_error));
     t->has_waited |= buf_len(&t->holder) > 0;
     p->is_done = !buf_len(&t->holder) || p->start_ns - r->since_ns > r->options->waves.answer_ns;
-    if (buf_len(&t->holder) && !had_waited) {
-        if (r->options->mode != ROLLOUT_CHECK)
-            lock_begin_wait(&r->lock, r->client, r->prefix, &r->driver.plan);
+    if (buf_len(&t->holder) && !had_waited && r->options->mode != ROLLOUT_CHECK)
+        lock_begin_wait(&r->lock, r->client, r->prefix, &r->driver.plan);
+    if (buf_len(&t->advice) && !had_advice)
+        fprintf(stderr, "waiting for its turn, because %s. %s\n", buf_text(&t->holder), buf_text(&t->advice));
+    else if (buf_len(&t->holder) && !had_waited)
         fprintf(stderr, "waiting for its turn, because %s\n", buf_text(&t->holder));
-    }
     if (!buf_len(&t->holder) && had_waited)
         lock_end_wait(&r->lock, r->client, r->prefix);
     return ST_OK;
@@ -133,6 +140,8 @@ static enum status take_turn(struct turn *t, struct error *ret_error)
     RETURN_IF_ERROR(st);
     if (buf_len(&r->reason))
         return error_set(ret_error, ST_STALE, "%s; nothing was published", buf_text(&r->reason));
+    if (buf_len(&t->advice))
+        return error_set(ret_error, ST_BUSY, "%s; nothing was published. %s", buf_text(&t->holder), buf_text(&t->advice));
     if (buf_len(&t->holder))
         return error_set(ret_error, ST_BUSY,
                          "%s; nothing was published. Raise --wait-timeout, or end a rollout in waves with raftctl rollout PATH --abort",
@@ -195,10 +204,35 @@ static enum status check_hosts(const struct rollout *r, struct error *ret_error)
     return has_any ? ST_OK : fail_without_hosts(r, ret_error);
 }
 
+/* This publisher holds the lock, so that of any waves above or below its directory is gone. */
+static void warn_of_abandoned_waves(struct rollout *r)
+{
+    CLEANUP(running_waves_fini) struct running_waves w = {0};
+    CLEANUP(stored_plan_fini) struct stored_plan s = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
+    struct error ignored; /* the result is only for advice */
+
+    if (r->is_lock_denied || running_waves_find(&w, r->client, r->prefix, &ignored) != ST_OK || !buf_len(&w.directory))
+        return;
+    if (stored_plan_read(&s, r->client, buf_slice(&w.directory), &ignored) != ST_OK || !s.is_current)
+        return;
+    s.is_abandoned = true;
+    stored_plan_describe(&s, buf_slice(&w.directory), &text);
+    buf_append_text(&text, ". ");
+    stored_plan_advise_abort(&s, buf_slice(&w.directory), &text);
+    fprintf(stderr, "waiting for hosts to return, because %s\n", buf_text(&text));
+}
+
+struct host_wait {
+    struct rollout *rollout;
+    bool has_waited;
+};
+
 /* A host that is still returning from a stopped rollout would be noted as unhealthy, and its next failure would not count. */
 static enum status poll_hosts(void *arg, struct poll_round *p, struct error *ret_error)
 {
-    struct rollout *r = arg;
+    struct host_wait *wait = arg;
+    struct rollout *r = wait->rollout;
     const struct publication *publication = r->roster.publication;
     bool is_returning = false;
 
@@ -210,8 +244,12 @@ static enum status poll_hosts(void *arg, struct poll_round *p, struct error *ret
     for (size_t i = 0; i < r->roster.count; i++)
         is_returning |= r->roster.hosts[i].seen->is_alive && r->roster.hosts[i].seen->report.candidate;
     p->is_done = !is_returning || r->options->is_dry_run || p->start_ns - r->since_ns > r->options->waves.answer_ns;
-    if (!p->is_done)
-        status_line_show(&r->narrator.line, "waiting for hosts to return from an earlier rollout", "");
+    if (p->is_done)
+        return ST_OK;
+    if (!wait->has_waited)
+        warn_of_abandoned_waves(r);
+    wait->has_waited = true;
+    status_line_show(&r->narrator.line, "waiting for hosts to return from an earlier rollout", "");
     return ST_OK;
 }
 
@@ -220,7 +258,7 @@ static enum status list_hosts(struct rollout *r, struct error *ret_error)
     enum status st;
 
     r->since_ns = loop_now_ns(r->client->loop);
-    st = poll_until(r->client, r->client->conf->timeout_ns, poll_hosts, r, ret_error);
+    st = poll_until(r->client, r->client->conf->timeout_ns, poll_hosts, &(struct host_wait){.rollout = r}, ret_error);
     status_line_end(&r->narrator.line);
     RETURN_IF_ERROR(st);
     return check_hosts(r, ret_error);
