@@ -53,6 +53,8 @@ static enum status print_hosts(const struct rollout_conf *conf, struct client *c
 
     if (st != ST_PERMISSION_DENIED)
         RETURN_IF_ERROR(st);
+    if (!conf->is_metrics && !conf->is_json)
+        stored_plan_check_publisher(&s, c, c->scope);
     if (conf->is_metrics)
         overview_metrics(&o, &text);
     else if (f->count || conf->is_json)
