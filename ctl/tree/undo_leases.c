@@ -185,7 +185,7 @@ static void decide_after_refusal(struct lease_check *k, struct undo_file *f, enu
     f->fate = exists || u->is_saved ? FATE_EXPIRED : FATE_ABSENT;
 }
 
-/* The marker of a new directory stays with a spared file. Without it, the directory would get the default mode, which may expose the file. */
+/* The marker of a new directory stays with a spared file. Without it, the directory gets the default mode, which may expose the file. */
 static void drop_unchanged(struct undo *u)
 {
     struct slice spared = {0};

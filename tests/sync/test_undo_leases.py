@@ -305,7 +305,9 @@ def test_the_rollback_of_confirm(timed, clock, tmp_path, bulk):
     register(timed, "again", OTHER, "new address")
     pass_deadline(timed, clock)
     assert files(timed) == {**RESTORED, "again": ("new address", OTHER)}
-    wait_until("the log names the files", lambda: all(f"file=/app/{n}-ended" in timed.log_path.read_text() for n in ("deleted", "overwritten")))
+    wait_until(
+        "the log names the files", lambda: all(f"file=/app/{n}-ended" in timed.log_path.read_text() for n in ("deleted", "overwritten"))
+    )
 
 
 @in_both_sizes
