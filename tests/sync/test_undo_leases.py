@@ -230,6 +230,8 @@ def test_a_forbidden_lease_does_not_fail_the_rest(node):
     register(node, "edited", OTHER, "bad")
     for name in "own", "foreign", "limit":
         Admin(node)("rm", f"/app/{name}")
+    role = h2c.parse(node.call(AUTH + "UserGet", field(1, b"team")))[2][0]
+    node.call(AUTH + "RoleGrantPermission", field(1, role) + field(2, field(1, 2) + field(2, b"\0") + field(3, b"/")))  # etcd needs it
     node.call(AUTH + "AuthEnable")
     done = succeed(node, "revert", "--to", good, "/app/", TEAM)
     disable_authentication(node)

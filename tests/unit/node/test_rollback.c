@@ -4,6 +4,7 @@
 #include "proto/staging.h"
 #include "proto/wire.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/services/rollback.h"
 #include "tests/unit/one_node.h"
 
 #define SECONDS 300
