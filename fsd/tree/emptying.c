@@ -23,13 +23,32 @@ static bool expects_failure(const struct fs *fs)
     return fs->store->may_refuse_writes || offline_cache_is_serving(fs);
 }
 
-static void on_tested(struct op *op, enum status st, struct slice response)
+/*
+ * Without a condition the put never runs, so the request can be repeated. It still needs a quorum and free space. The range keeps the
+ * offline cache from answering.
+ */
+static void send_test(struct op *op, struct slice key, op_then_fn then)
+{
+    buf_clear(&op->request);
+    txn_range(&op->request, TXN_THEN, &(struct range_args){.key = key, .keys_only = true});
+    txn_put(&op->request, TXN_ELSE, key, slice_of(NULL, 0), 0);
+    op_call(op, PATH_TXN, true, then);
+}
+
+static bool passes_test(struct op *op, enum status st, struct slice response)
+{
+    if (!op_linearizable_txn_or_fail(op, st, response))
+        return false;
+    op->fs->store->may_refuse_writes = false;
+    return true;
+}
+
+static void on_tested_for_open(struct op *op, enum status st, struct slice response)
 {
     struct opening *o = op->own;
 
-    if (!op_linearizable_txn_or_fail(op, st, response))
+    if (!passes_test(op, st, response))
         return;
-    op->fs->store->may_refuse_writes = false;
     o->has_tested_store = true;
     op->wait.go(op);
 }
@@ -40,22 +59,34 @@ bool emptying_delays_open(struct op *op, op_go_fn go)
 
     if (!discards_content(op) || o->has_tested_store || !expects_failure(op->fs))
         return false;
-    /*
-     * Without a condition the put never runs, so the request can be repeated. It still needs a quorum and free space. The range keeps the
-     * offline cache from answering.
-     */
-    buf_clear(&op->request);
-    txn_range(&op->request, TXN_THEN, &(struct range_args){.key = ino_key(op->ino), .keys_only = true});
-    txn_put(&op->request, TXN_ELSE, ino_key(op->ino), slice_of(NULL, 0), 0);
     op->wait.go = go;
-    op_call(op, PATH_TXN, true, on_tested);
+    send_test(op, ino_key(op->ino), on_tested_for_open);
     return true;
 }
 
 /* Only a handle's first write: the later ones of a running program stay buffered through an outage. */
-bool emptying_forbids_buffering(const struct fs *fs, const struct fh *fh, off_t offset)
+bool emptying_doubts_buffering(const struct fs *fs, const struct fh *fh, off_t offset)
 {
-    if (fs->options.commit != COMMIT_AUTO || fh->file->is_staged)
+    if (fs->options.commit != COMMIT_AUTO || fh->file->is_staged || !file_has_name(fh->file))
         return false;
     return !offset && !fh->wrote && expects_failure(fs);
+}
+
+/* The close must not commit the truncation without the data. */
+static void on_write_refused(struct op *op, int error)
+{
+    op->fh->failed = error;
+}
+
+static void on_tested_for_write(struct op *op, enum status st, struct slice response)
+{
+    if (passes_test(op, st, response))
+        op->wait.go(op);
+}
+
+void emptying_test_for_write(struct op *op, op_go_fn go)
+{
+    op->on_fail = on_write_refused;
+    op->wait.go = go;
+    send_test(op, file_key(op->file), on_tested_for_write);
 }

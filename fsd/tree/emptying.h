@@ -13,7 +13,9 @@
 
 /* Returns true if the open of op->ino has to wait for that test. It then fails op, or calls go(op), which checks again. */
 bool emptying_delays_open(struct op *op, op_go_fn go);
-/* Returns whether a write must not be buffered. Its failure would be as silent, because a shell ignores the error of close(2). */
-bool emptying_forbids_buffering(const struct fs *fs, const struct fh *fh, off_t offset);
+/* Returns whether a write needs that test before it is buffered. Its failure would be as silent: a shell ignores the error of close(2). */
+bool emptying_doubts_buffering(const struct fs *fs, const struct fh *fh, off_t offset);
+/* Runs the test for a write through op->fh. It fails op, or calls go(op). */
+void emptying_test_for_write(struct op *op, op_go_fn go);
 
 #endif

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <poll.h>
 
+#include "common/cleanup.h"
 #include "fsd/client/fence.h"
 #include "fsd/tree/closing.h"
 #include "fsd/tree/commit_txn.h"
@@ -83,16 +84,18 @@ static void reply_for_handle(fuse_req_t req, const char *what, const struct fh *
     fuse_reply_err(req, error);
 }
 
-static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct slice data, off_t off)
+static bool is_write_due(const struct fs *fs, const struct fh *fh, off_t off, size_t size)
+{
+    return commit_is_due(fs->options.commit, AT_WRITE, fh, commit_write_end((uint64_t)off, size, fs->piece_bytes));
+}
+
+static void take_write(fuse_req_t req, struct fh *fh, struct slice data, off_t off)
 {
     struct fs *fs = fs_of(req);
-    struct fh *fh = fh_of(fi);
     size_t size = data.len;
     uint64_t end = (uint64_t)off + size;
-    bool must_commit = emptying_forbids_buffering(fs, fh, off);
     struct op *op;
 
-    fh->append = fi->flags & O_APPEND; /* fcntl(2) may have changed it */
     page_cache_note_writer(fh);
     if (fh->error) { /* shells keep writing after an error */
         fh->told = true;
@@ -113,7 +116,7 @@ static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct s
     if (!fh->wrote)
         fh->fence_epoch = fs->fences->epoch;
     file_hold(fh, fh->append ? OFFSET_END : (uint64_t)off, data);
-    if (!must_commit && !commit_is_due(fs->options.commit, AT_WRITE, fh, commit_write_end((uint64_t)off, size, fs->piece_bytes))) {
+    if (!is_write_due(fs, fh, off, size)) {
         commit_timer_start(fs);
         file_acknowledge_last(fh, size);
         fuse_reply_write(req, size);
@@ -127,6 +130,46 @@ static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct s
     *(size_t *)op_own(op, sizeof size) = size;
     kernel_queue_enter(op, fh->ino);
     publish(op, on_written);
+}
+
+/* op->own of a write at the start of a file that waits for the test of the store (emptying.h). */
+struct first_write {
+    size_t size;
+    uint8_t data[];
+};
+
+static void take_first_write(struct op *op)
+{
+    CLEANUP(free_cleanup) struct first_write *w = op->own;
+    fuse_req_t req = op->req;
+    struct fh *fh = op->fh;
+
+    op->own = NULL;
+    fuse_req_interrupt_func(req, NULL, NULL); /* the request outlives op */
+    op_end(op);
+    take_write(req, fh, slice_of(w->data, w->size), 0);
+}
+
+static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct slice data, off_t off)
+{
+    struct fs *fs = fs_of(req);
+    struct fh *fh = fh_of(fi);
+    struct first_write *w;
+    struct op *op;
+
+    fh->append = fi->flags & O_APPEND; /* fcntl(2) may have changed it */
+    if (fh->error || !emptying_doubts_buffering(fs, fh, off) || is_write_due(fs, fh, off, data.len)) {
+        take_write(req, fh, data, off);
+        return;
+    }
+    op = op_on_handle(req, fh, "write");
+    if (!op)
+        return;
+    w = op_own(op, sizeof *w + data.len);
+    w->size = data.len;
+    memcpy(w->data, data.data, data.len);
+    kernel_queue_enter(op, fh->ino);
+    emptying_test_for_write(op, take_first_write);
 }
 
 /* ENOSYS would mean the same, but the kernel would then never poll a file of this mount again. */

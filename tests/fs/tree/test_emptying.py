@@ -70,6 +70,19 @@ def test_a_command_that_has_begun_before_the_outage_fails_at_its_first_write(pro
     assert keys.history(b"allowed") == [b"old-key\n"]
 
 
+@pytest.mark.parametrize("name", ["lock", "new"])
+def test_the_first_file_after_an_outage_is_still_one_revision(proxy, mount_on, keys, clock, name):
+    """A reader on another machine must not get only the first 4 KiB."""
+    mount = mount_on(proxy, f"timeout={TIMEOUT}", source=proxy.url, clock=clock)
+    sh("touch lock", cwd=mount.path)
+    with unreachable(proxy, mount):
+        assert sh("cat .linearizable/lock", cwd=mount.path, check=False).returncode
+    with clock.slowed(), open(mount.at(name), "wb", buffering=0) as output:
+        output.write(bytes(4096))
+        output.write(b"end")
+    assert [len(value) for value in keys.history(name.encode()) if value] == [4099]
+
+
 def test_opens_that_discard_nothing_need_no_store(proxy, mount):
     with unreachable(proxy, mount):
         sh("exec 9>lock 8>>allowed 7<>allowed", cwd=mount.path)
