@@ -465,12 +465,12 @@ static enum status parse_endpoints(struct mount_conf *c, struct error *ret_error
     return st;
 }
 
-/* An endpoint that has a slash also has a colon, after its scheme. */
+/* An endpoint that has a slash has a colon before it, after its scheme. */
 static bool names_backup(const char *source)
 {
     struct stat s;
 
-    if (strchr(source, '/') && !strchr(source, ':'))
+    if (source[strcspn(source, "/:")] == '/')
         return true;
     return stat(source, &s) == 0 && S_ISREG(s.st_mode);
 }

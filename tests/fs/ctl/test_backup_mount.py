@@ -148,6 +148,10 @@ def test_a_refusal_names_its_cause_and_leaves_nothing(raftfs, backup, scratch, t
     assert not os.listdir(scratch) and not os.path.ismount(tmp_path / "mnt")
 
 
+def test_a_mistyped_path_with_a_time_in_it_is_no_endpoint(raftfs, scratch, tmp_path):
+    assert "cannot read the backup: No such file" in attempt(raftfs, scratch, tmp_path / "backup-02:30:00", tmp_path).stderr
+
+
 def test_a_raftd_that_does_not_start_is_named(raftfs, backup, scratch, tmp_path, monkeypatch):
     monkeypatch.setenv("RAFTFS_RAFTD", str(tmp_path / "absent"))
     assert "install raftd" in attempt(raftfs, scratch, backup, tmp_path).stderr
