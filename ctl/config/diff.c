@@ -123,6 +123,21 @@ static enum status read_keys(const struct comparison *c, struct side *s, struct 
     return file_status == ST_PERMISSION_DENIED ? st : file_status;
 }
 
+/* A publication leaves the setgid bit of a directory as it is, so that is no difference from a local directory. */
+static void keep_published_modes(struct tree *t)
+{
+    for (size_t i = 0; i < t->count; i++) {
+        struct entry *e = &t->list[i];
+        e->mode = entry_published_mode(e->mode);
+        e->directory_mode = entry_published_mode(e->directory_mode);
+    }
+}
+
+static bool has_local_side(const struct comparison *c)
+{
+    return c->old.dir || c->new.dir;
+}
+
 static enum status read_side(struct comparison *c, struct side *s, struct client *client, struct error *ret_error)
 {
     enum status st;
@@ -131,7 +146,7 @@ static enum status read_side(struct comparison *c, struct side *s, struct client
     if (s->dir)
         return source_read(&c->source, s->dir, &s->files, ret_error);
     if (s->time)
-        RETURN_IF_ERROR(revision_at_find(client, buf_slice(c->old.dir || c->new.dir ? &c->prefix : &c->key), s->time, &s->rev, ret_error));
+        RETURN_IF_ERROR(revision_at_find(client, buf_slice(has_local_side(c) ? &c->prefix : &c->key), s->time, &s->rev, ret_error));
     st = read_keys(c, s, client, ret_error);
     s->rev = s->listing.keys.rev;
     if (st == ST_COMPACTED)
@@ -140,6 +155,8 @@ static enum status read_side(struct comparison *c, struct side *s, struct client
         return error_set(ret_error, st, "revision %" PRId64 " does not exist yet; raftctl log lists the revisions", s->rev);
     RETURN_IF_ERROR(st);
     tree_add_keys(&s->files, &s->listing.keys);
+    if (has_local_side(c))
+        keep_published_modes(&s->files);
     return ST_OK;
 }
 

@@ -27,7 +27,7 @@ def test_the_bit_outlasts_publications(store, mount, prefix, source):
     assert modes(mount.linearizable("app")) == [0o755, 0o755]
     sh("chmod g+s app", cwd=mount.linearizable())
     assert "nothing to change" in raftctl.run(store, "publish", source, f"{prefix}app")
-    raftctl.run(store, "diff", source, f"{prefix}app")
+    assert raftctl.run(store, "diff", source, f"{prefix}app") == ""
     raftctl.run(store, "publish", "--chmod", "Dg+w", source, f"{prefix}app")
     assert modes(mount.linearizable("app")) == [0o2775, 0o775]
 
