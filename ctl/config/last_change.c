@@ -150,17 +150,32 @@ static bool append_advice(struct search *s, struct buf *out)
     return buf_len(out) + buf_len(&path) <= LAST_SAVE_ADVICE_BYTES_MAX;
 }
 
+/* The user may have permission for a file of that name, although not for the directory. */
+static bool is_denied(struct client *c, struct slice key, struct error *ret_error)
+{
+    if (!slice_ends_with_slash(key))
+        return path_check_not_denied(c, key, ret_error) == ST_PERMISSION_DENIED;
+    client_explain_denial(c, ADVICE_READ, key, ret_error);
+    return true;
+}
+
 bool last_change_advise(struct client *c, struct slice key, struct buf *out)
 {
     CLEANUP(search_fini) struct search s = {.client = c};
     CLEANUP(buf_fini) struct buf text = {0};
-    struct error ignored;
+    struct error why;
+    enum status st;
     bool is_found;
 
     note_history_init(&s.notes);
     key_to_prefix(key, &s.prefix);
     c->deadline_ns = clock_monotonic_ns() + TIMEOUT_FACTOR * last_save_timeout_ns(c->conf);
-    is_found = read_last_change(&s, &ignored) == ST_OK && append_advice(&s, &text);
+    st = read_last_change(&s, &why);
+    is_found = st == ST_OK && append_advice(&s, &text);
+    if (st == ST_PERMISSION_DENIED && is_denied(c, key, &why)) {
+        buf_printf(&text, "its changes cannot be read: %s", why.text);
+        is_found = true;
+    }
     c->deadline_ns = 0;
     if (is_found)
         buf_append_slice(out, buf_slice(&text));

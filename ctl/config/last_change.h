@@ -8,7 +8,10 @@
 
 #include "ctl/client/client.h"
 
-/* Appends the advice. Returns false, and appends nothing, if the state before that change is unknown. Blocks for a few seconds at most. */
+/*
+ * Appends the advice, or the denial of the path. Returns false, and appends nothing, if the state before that change is unknown. Blocks for
+ * a few seconds at most.
+ */
 bool last_change_advise(struct client *c, struct slice key, struct buf *out);
 
 #endif

@@ -301,16 +301,31 @@ static enum status mention_records(struct client *c, const char *path, bool is_l
     return st;
 }
 
-static enum status read_entries(struct client *c, struct slice key, int64_t after_rev, struct entries *e, struct error *ret_error)
+/* A log that was wanted from a certain revision on must not look complete if a compaction has cut it. */
+static enum status read_history(struct path_query *p, struct client *c, struct error *ret_error)
 {
-    struct path_query p = {.key = key, .first_rev = after_rev + 1, .change_fn = on_change, .stamp_fn = on_stamp, .arg = e};
+    enum status st = history_read_path(p, c, ret_error);
+
+    if (st != ST_COMPACTED || !p->is_exact)
+        return st;
+    fprintf(stderr, "note: revision %" PRId64 " has been compacted, so the log may lack the first changes after it\n", p->first_rev - 1);
+    ((struct entries *)p->arg)->count = 0;
+    p->is_exact = false;
+    return history_read_path(p, c, ret_error);
+}
+
+static enum status read_entries(struct client *c, struct slice key, int64_t after_rev, bool is_exact, struct entries *e,
+                                struct error *ret_error)
+{
+    struct path_query p = {
+        .key = key, .first_rev = after_rev + 1, .is_exact = is_exact, .change_fn = on_change, .stamp_fn = on_stamp, .arg = e};
 
     RETURN_IF_ERROR(read_current_revision(c, key, &p.last_rev, ret_error));
     if (after_rev > p.last_rev)
         return error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, after_rev,
                          p.last_rev);
     if (after_rev < p.last_rev)
-        RETURN_IF_ERROR(history_read_path(&p, c, ret_error));
+        RETURN_IF_ERROR(read_history(&p, c, ret_error));
     if (!e->count)
         RETURN_IF_ERROR(path_check_not_denied(c, key, ret_error));
     p.first_rev = p.last_rev;
@@ -338,6 +353,7 @@ static enum status run_log(struct command_call *call, struct error *ret_error)
     CLEANUP(entries_fini) struct entries entries = {0};
     CLEANUP(buf_fini) struct buf key = {0};
     int64_t after_rev = 0;
+    bool is_time = conf->since && revision_at_accepts(conf->since);
 
     arena_init(&entries.arena);
     note_history_init(&entries.notes);
@@ -345,9 +361,9 @@ static enum status run_log(struct command_call *call, struct error *ret_error)
     RETURN_IF_ERROR(parse_since(conf->since, &after_rev, ret_error));
     RETURN_IF_ERROR(client_open(call->client, &conf->client, ret_error));
     call->client->scope = buf_slice(&key);
-    if (conf->since && revision_at_accepts(conf->since))
+    if (is_time)
         RETURN_IF_ERROR(revision_at_find_start(call->client, buf_slice(&key), conf->since, &after_rev, ret_error));
-    RETURN_IF_ERROR(read_entries(call->client, buf_slice(&key), after_rev, &entries, ret_error));
+    RETURN_IF_ERROR(read_entries(call->client, buf_slice(&key), after_rev, after_rev && !is_time, &entries, ret_error));
     print_entries(&entries, conf->limit, conf->is_json);
     if (!entries.count && conf->since)
         return ST_OK;

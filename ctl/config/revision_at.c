@@ -14,6 +14,8 @@
 #include "ctl/tree/path_history.h"
 #include "proto/attributes.h"
 
+#define NO_HISTORY "that path has no files and no history; check it with raftctl ls"
+
 /* The changes of a path around a moment. A revision of 0 means that there is none. */
 struct search {
     struct client *client;
@@ -119,8 +121,11 @@ static enum status find_last_write(const struct search *s, int64_t rev, Mvccpb__
 
     key_to_prefix(s->key, &prefix);
     st = listing_read(&l, s->client, buf_slice(&prefix), rev, ret_error);
-    if (st == ST_PERMISSION_DENIED || (st == ST_OK && !listing_has_files(&l)))
-        st = read_file_keys(&l.keys, s, ret_error);
+    if (st == ST_PERMISSION_DENIED || (st == ST_OK && !listing_has_files(&l))) {
+        enum status file_status = read_file_keys(&l.keys, s, ret_error);
+
+        st = file_status == ST_PERMISSION_DENIED ? st : file_status; /* the user may have permission for only the directory */
+    }
     for (size_t i = 0; i < l.keys.count; i++)
         if (l.keys.list[i]->mod_revision > ret_kv->mod_revision)
             *ret_kv = (Mvccpb__KeyValue){.mod_revision = l.keys.list[i]->mod_revision, .mod_time = l.keys.list[i]->mod_time};
@@ -142,8 +147,10 @@ static enum status check_within_history(const struct search *s, int64_t rev, str
         return ST_OK;
     if (kept.mod_revision)
         oldest_ns = kept.mod_time;
-    if (!oldest_ns)
-        return error_set(ret_error, ST_NOT_FOUND, "%s: that path has no files and no history; check it with raftctl ls", s->word);
+    if (!oldest_ns) {
+        RETURN_IF_ERROR(path_check_not_denied(s->client, s->key, ret_error));
+        return error_set(ret_error, ST_NOT_FOUND, "%s: " NO_HISTORY, s->word);
+    }
     return error_set(ret_error, ST_COMPACTED,
                      "%s is before the history of that path, which begins at %s; give a later time, or mount a backup with raftfs FILE DIR",
                      s->word, moment_format(oldest_ns).text);
@@ -194,13 +201,26 @@ enum status revision_at_find(struct client *c, struct slice key, const char *wor
 enum status revision_at_find_start(struct client *c, struct slice key, const char *word, int64_t *ret_rev, struct error *ret_error)
 {
     struct search s = {.client = c, .key = key, .word = word};
+    Mvccpb__KeyValue kept = {0};
     bool is_repeated;
+    int64_t rev;
 
     RETURN_IF_ERROR(parse(&s, clock_wall_ns(), &is_repeated, ret_error));
     RETURN_IF_ERROR(read_changes(&s, ret_error));
     if (s.first_within)
         lower(&s.first_after, s.first_within);
-    *ret_rev = revision_before(&s, s.first_after);
-    announce(&s, *ret_rev);
+    rev = revision_before(&s, s.first_after);
+    if (!s.last_before)
+        RETURN_IF_ERROR(find_last_write(&s, rev, &kept, ret_error));
+    if (kept.mod_revision && !kept.mod_time)
+        return fail_without_times(&s, ret_error);
+    if (kept.mod_revision && kept.mod_time >= s.moment.first_ns)
+        fprintf(stderr, "note: the changes up to %s have been compacted, so the log begins after revision %" PRId64 "\n",
+                moment_format(kept.mod_time).text, rev);
+    else if (s.last_before || s.first_after || kept.mod_revision)
+        announce(&s, rev);
+    else if (path_check_not_denied(c, key, ret_error) == ST_OK) /* otherwise the log reports that error */
+        fputs("note: " NO_HISTORY "\n", stderr);
+    *ret_rev = rev;
     return ST_OK;
 }

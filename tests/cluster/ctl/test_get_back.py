@@ -132,6 +132,30 @@ def test_a_time_after_the_last_compacted_change_is_within_the_history(node, run,
     assert kv.get(node, b"/app/limit") == b"good"
 
 
+@pytest.mark.usefixtures("history")
+def test_a_log_that_a_compaction_has_cut_says_so(node, run):
+    oldest = revisions(run("log", "/app"))[-1]
+    node.call("/etcdserverpb.KV/Compact", field(1, kv.put(node, b"/other", b"")))
+    newest = kv.put(node, b"/app/limit", b"4")
+    for since, is_cut in ("25m", True), (oldest, True), ("5m", False), (newest - 1, False):
+        done = run("log", "--since", since, "/app")
+        assert revisions(done) == [newest]
+        assert ("compacted" in done.stderr) == is_cut, done
+    assert "25m is revision" not in run("log", "--since", "25m", "/app").stderr
+
+
+@pytest.mark.usefixtures("history")
+def test_a_mistyped_path_is_not_taken_for_an_unchanged_one(run):
+    assert "no files and no history" in run("log", "--since", "1m", "/ap").stderr
+
+
+@pytest.mark.usefixtures("history")
+def test_a_time_before_the_directory_is_no_denial_for_its_user(node, run):
+    let_in(node, alice=b"/app/")
+    assert len(revisions(run("log", "--since", "1h", "/app", "--user=alice:alice"))) == 3
+    assert "is before the history" in run("diff", "1h", "/app", "--user=alice:alice", status=1).stderr
+
+
 @pytest.mark.full
 @pytest.mark.usefixtures("history")
 def test_a_time_behind_many_other_revisions(node, run):
@@ -189,6 +213,13 @@ def test_a_denial_is_no_empty_history_and_its_advice_works(node, run, command):
     assert "needs read permission on the keys with prefix /app/" in denial
     run(*shlex.split(denial.rpartition("run raftctl ")[2]), *["--read-write"] * command.startswith("revert"), "--user=root:root")
     assert re.search("limit|1 change undone", run(*words).stdout)
+
+
+@pytest.mark.parametrize("path", ["/app", "/app/", "/app/limit"])
+def test_the_advice_of_revert_names_a_denial(node, run, path):
+    kv.put(node, b"/app/limit", b"1")
+    let_in(node, alice=b"/elsewhere/")
+    assert "raftctl user grant alice /app" in run("revert", path, "--user=alice:alice", status=2).stderr
 
 
 def test_the_right_to_a_directory_does_not_hide_a_file_of_its_name(node, run):
