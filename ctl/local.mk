@@ -47,6 +47,7 @@ libctl_a_SOURCES = \
 	ctl/tree/summary.c ctl/tree/summary.h \
 	ctl/tree/tree.c ctl/tree/tree.h \
 	ctl/tree/tree_diff.c ctl/tree/tree_diff.h \
+	ctl/tree/undo_parents.c ctl/tree/undo_parents.h \
 	ctl/tree/undo.c ctl/tree/undo.h \
 	ctl/tree/undo_leases.c ctl/tree/undo_leases.h \
 	ctl/rollout/hosts/fleet.c ctl/rollout/hosts/fleet.h \

@@ -25,6 +25,7 @@
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/undo_leases.h"
+#include "ctl/tree/undo_parents.h"
 #include "proto/attributes.h"
 
 struct reverter {
@@ -312,6 +313,7 @@ static enum status apply(struct reverter *r, struct undo *u, int64_t read_rev, s
 
     u->is_confined = r->is_confined;
     undo_build(u, r->q->is_dry_run, &ch);
+    RETURN_IF_ERROR(undo_restore_parents(u, r->client, &ch, ret_error));
     st = prepare_record(r, u, &ch, read_rev, ret_error);
     if (st == ST_OK)
         st = commit(r, &ch, u->count, &rev, ret_error);
