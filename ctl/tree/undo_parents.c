@@ -2,6 +2,7 @@
 #include "ctl/tree/undo_parents.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/cleanup.h"
 #include "common/mem.h"
@@ -58,35 +59,59 @@ static void list_ancestors(struct parents *p)
         qsort(p->list, p->count, sizeof *p->list, order_slices);
 }
 
-/* Reads the old markers and attributes of the list, from the index `first` on. */
-static enum status read_before(struct parents *p, size_t first, struct error *ret_error)
+/* A directory that the user may not read counts as present. raftd does not log the denial of a read with this form. */
+static enum status is_missing(struct client *c, struct slice directory, bool *ret_is_missing, struct error *ret_error)
 {
-    CLEANUP(free_cleanup) struct slice *keys = mem_alloc(2 * p->count * sizeof *keys);
-    CLEANUP(buf_fini) struct buf attributes = {0};
-    size_t count = 0;
+    CLEANUP(store_view_fini) struct store_view view = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
+    Etcdserverpb__RangeResponse *r = NULL;
+    enum status st;
 
-    key_set_fini(&p->before);
-    key_set_init(&p->before);
-    p->before.rev = p->undo->before->rev;
-    for (size_t i = first; i < p->count; i++) {
-        attributes_key(true, p->list[i], &attributes);
-        keys[count++] = arena_copy(&p->before.arena, buf_slice(&attributes));
-        keys[count++] = p->list[i];
-    }
-    return key_set_read_each(&p->before, p->client, keys, count, ret_error);
+    ns_prefix_end(directory, &end);
+    store_view_init(&view, c);
+    st = store_view_range(&view, &(struct range_args){.key = directory, .end = buf_slice(&end), .keys_only = true, .limit = 1}, &r,
+                          ret_error);
+    if (st != ST_OK && st != ST_PERMISSION_DENIED)
+        return st;
+    *ret_is_missing = st == ST_OK && !r->n_kvs;
+    return ST_OK;
 }
 
-/* The user's rights may begin at any directory above the path, so each denial drops the highest one. */
-static enum status read_permitted(struct parents *p, struct error *ret_error)
+/* Drops the directories above the path from the lowest present one up. They are the first ones of the list. */
+static enum status drop_present_above(struct parents *p, struct error *ret_error)
 {
-    for (size_t first = 0; first < p->count; first++) {
-        enum status st = read_before(p, first, ret_error);
+    size_t dropped = 0;
 
-        if (st != ST_PERMISSION_DENIED)
-            return st;
-        if (p->list[first].len >= p->undo->top.len)
+    while (dropped < p->count && p->list[dropped].len < p->undo->top.len)
+        dropped++;
+    for (; dropped; dropped--) {
+        bool is_gone = false;
+
+        RETURN_IF_ERROR(is_missing(p->client, p->list[dropped - 1], &is_gone, ret_error));
+        if (!is_gone)
             break;
     }
+    p->count -= dropped;
+    memmove(p->list, p->list + dropped, p->count * sizeof *p->list);
+    return ST_OK;
+}
+
+/* Reads the old markers and attributes. A user may have been granted a prefix without its attribute keys. */
+static enum status read_before(struct parents *p, struct error *ret_error)
+{
+    CLEANUP(free_cleanup) struct slice *keys = mem_alloc((2 * p->count + 1) * sizeof *keys);
+    CLEANUP(buf_fini) struct buf attributes = {0};
+    enum status st;
+
+    p->before.rev = p->undo->before->rev;
+    for (size_t i = 0; i < p->count; i++) {
+        attributes_key(true, p->list[i], &attributes);
+        keys[i] = arena_copy(&p->before.arena, buf_slice(&attributes));
+        keys[p->count + i] = p->list[i];
+    }
+    st = key_set_read_each(&p->before, p->client, keys, 2 * p->count, ret_error);
+    if (st != ST_PERMISSION_DENIED)
+        return st;
     p->count = 0;
     return ST_OK;
 }
@@ -122,17 +147,13 @@ static struct slice encode_attributes(struct parents *p, struct slice directory,
 /* A directory that has files again keeps its present mode, because their readers rely on it. */
 static enum status restore_if_missing(struct parents *p, struct slice directory, struct step_list *head, struct error *ret_error)
 {
-    CLEANUP(store_view_fini) struct store_view view = {0};
     CLEANUP(buf_fini) struct buf end = {0}, key = {0};
-    Etcdserverpb__RangeResponse *r = NULL;
-    enum status st;
+    bool is_gone = false;
 
+    RETURN_IF_ERROR(is_missing(p->client, directory, &is_gone, ret_error));
+    if (!is_gone)
+        return ST_OK;
     ns_prefix_end(directory, &end);
-    store_view_init(&view, p->client);
-    st = store_view_range(&view, &(struct range_args){.key = directory, .end = buf_slice(&end), .keys_only = true, .limit = 1}, &r,
-                          ret_error);
-    if (st != ST_OK || r->n_kvs)
-        return st == ST_PERMISSION_DENIED ? ST_OK : st;
     attributes_key(true, directory, &key);
     step_list_if_rev(head, directory, buf_slice(&end), 0);
     step_list_put(head, directory, slice_of(NULL, 0));
@@ -147,7 +168,10 @@ enum status undo_restore_parents(struct undo *u, struct client *c, struct change
     key_set_init(&p.before);
     key_set_init(&p.now);
     list_ancestors(&p);
-    RETURN_IF_ERROR(read_permitted(&p, ret_error));
+    if (!p.count)
+        return ST_OK;
+    RETURN_IF_ERROR(drop_present_above(&p, ret_error));
+    RETURN_IF_ERROR(read_before(&p, ret_error));
     keep_with_attributes(&p);
     if (!p.count)
         return ST_OK;
