@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/tree/path_history.h"
 
+#include <stdio.h>
+
 #include "common/cleanup.h"
 #include "ctl/client/key_set.h"
 #include "ctl/tree/path.h"
@@ -164,5 +166,6 @@ enum status path_check_not_denied(struct client *c, struct slice key, struct err
     if (dir_status != ST_OK || is_dir || file_status == ST_OK)
         return dir_status;
     client_explain_denial(c, ADVICE_READ, key, &denial);
-    return error_set(ret_error, ST_PERMISSION_DENIED, "the user may read a directory of that name, but it has no files; %s", denial.text);
+    fprintf(stderr, "note: the directory of that name has no files, and a file of that name would not show: %s\n", denial.text);
+    return ST_OK;
 }

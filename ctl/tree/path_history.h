@@ -23,8 +23,9 @@ enum status history_read_path(const struct path_query *p, struct client *c, stru
 enum status history_read_path_backward(const struct path_query *p, bool (*is_enough_fn)(void *arg), struct client *c,
                                        struct error *ret_error) MUST_CHECK;
 /*
- * Call it when a path has shown no file and no change. A user may have permission for only the file or only the directory of that name, so
- * this fails with the denial of one if the other does not exist. Blocks.
+ * Call it when a path has shown no file and no change. A user may have permission for only the file or only the directory of that name. It
+ * fails if the directory is denied and the file does not exist. The reverse gets only a note, because that is the user of a new directory.
+ * Blocks.
  */
 enum status path_check_not_denied(struct client *c, struct slice key, struct error *ret_error) MUST_CHECK;
 

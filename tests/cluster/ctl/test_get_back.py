@@ -225,5 +225,5 @@ def test_the_advice_of_revert_names_a_denial(node, run, path):
 def test_the_right_to_a_directory_does_not_hide_a_file_of_its_name(node, run):
     kv.put(node, b"/app", b"1")
     let_in(node, alice=b"/app/")
-    assert "needs read permission on key /app" in run("log", "/app", "--user=alice:alice", status=1).stderr
+    assert "needs read permission on key /app" in run("log", "/app", "--user=alice:alice").stderr
     assert "no changes found" in run("log", "/app/", "--user=alice:alice").stderr
