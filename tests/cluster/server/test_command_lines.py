@@ -109,7 +109,7 @@ def test_extra_arguments_are_not_quoted():
     assert "too many arguments" in message and "secret" not in message
 
 
-@pytest.mark.parametrize("line", ["log /app", "diff . /app", "rollout /app --json", "publish . /new --dry-run", "ls", "ui", "log --help"])
+@pytest.mark.parametrize("line", ["log /app", "diff . /app", "rollout /app --json", "publish . /unused --dry-run", "ls", "ui", "log --help"])
 def test_a_command_fails_if_it_cannot_write_its_output(node, tmp_path, line):
     with open("/dev/full", "w") as full:
         command = raftctl.command(node, *line.split())
