@@ -146,6 +146,7 @@ libctl_a_SOURCES = \
 	ctl/sync/follow/deploy.c ctl/sync/follow/deploy.h \
 	ctl/sync/follow/follow.c ctl/sync/follow/follow.h \
 	ctl/sync/follow/health.c ctl/sync/follow/health.h \
+	ctl/sync/follow/restored_tree.c ctl/sync/follow/restored_tree.h \
 	ctl/sync/follow/trial.c ctl/sync/follow/trial.h \
 	ctl/sync/follow/update.c ctl/sync/follow/update.h \
 	ctl/sync/prepare/build.c ctl/sync/prepare/build.h \

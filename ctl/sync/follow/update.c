@@ -5,6 +5,7 @@
 #include "ctl/rollout/plan/keep_lease.h"
 #include "ctl/rollout/plan/plan_store.h"
 #include "ctl/sync/follow/deploy.h"
+#include "ctl/sync/follow/restored_tree.h"
 #include "ctl/sync/switch/install.h"
 #include "ctl/sync/state/kept_edits.h"
 #include "ctl/sync/state/past_signatures.h"
@@ -13,7 +14,6 @@
 #include "ctl/tree/editor_files.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
-#include "proto/attributes.h"
 
 void updater_fini(struct updater *u)
 {
@@ -261,23 +261,17 @@ static enum status check_only(struct updater *u, const struct listing *l, int64_
 /* Returns the last write to what the host syncs. For one file, the rest of its directory does not count. */
 static int64_t last_write_rev(const struct updater *u, const struct listing *l)
 {
-    const Mvccpb__KeyValue *file, *attributes;
-    struct buf key = {0};
-
-    if (u->mirror->layout != LAYOUT_FILE)
-        return l->version.changed_rev;
-    attributes_key(false, file_key(u), &key);
-    file = key_set_find(&l->keys, file_key(u));
-    attributes = key_set_find(&l->keys, buf_slice(&key));
-    buf_fini(&key);
-    if (!file)
-        return 0;
-    return attributes && attributes->mod_revision > file->mod_revision ? attributes->mod_revision : file->mod_revision;
+    return u->mirror->layout == LAYOUT_FILE ? restored_tree_write_rev(l, file_key(u)) : l->version.changed_rev;
 }
 
-/* Finds out whether the target already has the files of the tree. Fails only if the store does, and sets b->is_store_error. */
-static enum status compare_tree(struct updater *u, const struct listing *l, struct build *b, bool *ret_has_tree, struct error *ret_error)
+/*
+ * Finds out whether the target already has the files of the tree. Unless keep_rev is 0, the paths that were renewed since then may differ
+ * (restored_tree.h). Fails only if the store does, and sets b->is_store_error.
+ */
+static enum status compare_tree(struct updater *u, const struct listing *l, int64_t keep_rev, struct build *b, bool *ret_has_tree,
+                                struct error *ret_error)
 {
+    const struct restored_tree tree = {l, update_prefix(u), keep_rev};
     CLEANUP(manifest_fini) struct manifest plan = {0};
     struct build probe = *b;
     enum status st;
@@ -289,7 +283,7 @@ static enum status compare_tree(struct updater *u, const struct listing *l, stru
     b->is_store_error = probe.is_store_error;
     if (b->is_store_error)
         RETURN_IF_ERROR(st);
-    *ret_has_tree = st == ST_OK && !probe.is_changed;
+    *ret_has_tree = (st == ST_OK && !probe.is_changed) || (keep_rev && !restored_tree_reverts(&tree, &plan, &u->mirror->current));
     return ST_OK;
 }
 
@@ -337,7 +331,7 @@ static enum status join_history(struct updater *u, const struct listing *l, stru
         RETURN_IF_ERROR(build_note_store_status(b, keep_lease_read(u->client, v->read_rev, &keep_rev, ret_error)));
     /* init has confirmed the backup's publications. A host that returned from one would keep files that are older than the backup. */
     if (u->trial.id && !u->unproven.is_candidate && last_write_rev(u, l) < keep_rev)
-        RETURN_IF_ERROR(compare_tree(u, l, b, &has_tree, ret_error));
+        RETURN_IF_ERROR(compare_tree(u, l, 0, b, &has_tree, ret_error));
     if (has_tree)
         trial_end(&u->trial, u->mirror);
     *ret_is_lost = is_lost || keep_rev;
@@ -365,28 +359,43 @@ static enum status find_write_since(struct updater *u, const struct listing *l, 
     return st == ST_COMPACTED ? ST_OK : st;
 }
 
+static bool has_files_from_before_restore(const struct updater *u)
+{
+    const struct manifest *current = &u->mirror->current;
+
+    return current->count && !(u->trial.id ? u->trial.proven_rev : current->rev) && !u->trial.is_first;
+}
+
+static bool is_renewed(const struct updater *u, const struct listing *l, int64_t keep_rev)
+{
+    return !keep_rev || u->mirror->layout == LAYOUT_FILE ||
+           restored_tree_is_renewed(&(struct restored_tree){l, update_prefix(u), keep_rev});
+}
+
 /* Rejects a restored tree that would change files which the host is to keep. A candidate is a new change, and ends in those files. */
 static enum status check_kept(struct updater *u, const struct listing *l, struct build *b, struct update *r, struct error *ret_error)
 {
-    const struct manifest *current = &u->mirror->current;
+    CLEANUP(buf_fini) struct buf path = {0};
     int64_t keep_rev = 0;
     bool is_written = false, has_tree = false;
 
-    if (current->count && !(u->trial.id ? u->trial.proven_rev : current->rev) && !u->trial.is_first && !u->unproven.is_candidate)
+    if (has_files_from_before_restore(u) && !u->unproven.is_candidate)
         RETURN_IF_ERROR(build_note_store_status(b, keep_lease_read(u->client, l->version.read_rev, &keep_rev, ret_error)));
     RETURN_IF_ERROR(build_note_store_status(b, find_write_since(u, l, keep_rev, &is_written, ret_error)));
-    if (is_written)
+    if (is_written && is_renewed(u, l, keep_rev))
         return ST_OK;
     u->unproven.keep.rev = keep_rev;
     buf_append_slice(&u->unproven.keep.key, KEEP_LEASE_KEY);
-    if (!u->trial.id)
-        RETURN_IF_ERROR(compare_tree(u, l, b, &has_tree, ret_error));
+    if (is_written || !u->trial.id)
+        RETURN_IF_ERROR(compare_tree(u, l, is_written ? keep_rev : 0, b, &has_tree, ret_error));
     if (has_tree)
         return ST_OK;
     r->keeps_own_files = true;
+    key_to_path(update_prefix(u), &path);
     return error_set(ret_error, ST_STALE,
-                     "the store was restored, and this host keeps its files until their directory is published again; to load the "
-                     "backup's files on all hosts, run raftctl leases revoke " KEEP_LEASE_NAME);
+                     "the store was restored, and this host keeps its files until %.200s is published again; to load the backup's files on "
+                     "all hosts, run raftctl leases revoke " KEEP_LEASE_NAME,
+                     buf_text(&path));
 }
 
 /* ---- updating ---- */
