@@ -192,6 +192,23 @@ def test_an_edit_after_the_last_scan(publish, synced, library, mode):
     assert host.kept() == ["hotfix"]
 
 
+@pytest.mark.parametrize("is_apart", [False, True])
+def test_an_edit_while_a_new_rendering_is_built(node, publish, library, tmp_path, is_apart):
+    host = Host(node, tmp_path / "host", library)
+    host.options = ['--render=cp -R . "$RAFTFS_OUTPUT"; echo $$ >"$RAFTFS_OUTPUT/pid"']
+    host.options += [f"--state-dir={fill(host.home / 'state', {})}"] * is_apart
+    for files in NEW, OLD:
+        publish(files)
+        host.update()
+    before = (host.dir / "pid").read_text()
+    with subprocess.Popen(host.command(), env=preload.add(library, {"SYNC_FAULT": "stop"})) as process:
+        while os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT).si_code == os.CLD_STOPPED:
+            if list(host.home.glob("**/build/pid")) and (host.dir / "pid").read_text() == before:
+                host.file.write_text("hotfix")
+            process.send_signal(signal.SIGCONT)
+    assert host.file.read_text() == "published" and host.kept() == ["hotfix"]
+
+
 def test_a_running_sync_removes_each_copy_after_30_days_even_without_the_store(node, publish, start, clock):
     publish(OLD)
     host = start(node, "a", clock=clock)

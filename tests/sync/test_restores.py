@@ -3,6 +3,8 @@
 
 import contextlib
 import os
+import pathlib
+import re
 import signal
 import subprocess
 
@@ -228,6 +230,86 @@ def test_a_host_keeps_its_one_file_until_that_is_published(node, publish, start,
     assert host.dir.read_text() == "2"
     publish(ONE, "--wait", ROOT)
     assert host.dir.read_text() == "1"
+
+
+BACKUP = {"limit": "1", "db/limit": "1", "web/limit": "1"}
+WRITES = {"publication": "", "confirmed": "--confirm=1h", "edit": None}
+
+
+@pytest.fixture
+def kept_host(node, publish, start, save, restored):
+    """kept_host(files) returns a host that keeps these files after a restore of BACKUP."""
+
+    def run(files, *options):
+        Admin(node)("user", "add", "root", "--admin", stdin=b"secret")
+        publish(BACKUP)
+        node.call("/etcdserverpb.Auth/AuthEnable")
+        save(ROOT)
+        publish(files, ROOT)
+        host = start(node, "a", ROOT, *options)
+        wait_states(node, {"a": "applied"}, ROOT)
+        with restored(host.process):
+            create_keep_lease(node)
+        wait_states(node, {"a": "rejected"}, ROOT)
+        return host
+
+    return run
+
+
+def write_db(node, tmp_path, how):
+    words = ["publish", fill(tmp_path / "db", {"limit": "3"}), "/app/db", *how.split()] if how is not None else ["put", "/app/db/limit", "3"]
+    return subprocess.run(raftctl.command(node, *words, ROOT), capture_output=True, text=True, check=False)
+
+
+@pytest.mark.parametrize(
+    ("write", "files"),
+    [
+        *((write, BACKUP | {"web/limit": "2"}) for write in WRITES),
+        ("publication", BACKUP | {"new/limit": "2"}),
+        ("publication", {"limit": "1", "db/limit": "1"}),
+    ],
+)
+def test_a_write_to_one_part_loads_no_other_file_of_the_backup(node, publish, kept_host, tmp_path, write, files):
+    host = kept_host(files)
+    assert write_db(node, tmp_path, WRITES[write]).returncode == 0
+    host.kill9()
+    assert "keeps its files until /app/ is published" in raftctl.run(node, "sync", "/app", host.dir, "--once", ROOT)
+    assert syncing.texts(host.dir) == files
+    if write == "confirmed":
+        raftctl.run(node, "confirm", "/app/db", ROOT)
+    host.start()
+    publish(BACKUP, ROOT)
+    host.wait_for(BACKUP)
+
+
+@pytest.mark.parametrize("write", tiers.variants(WRITES, ["publication"]))
+def test_a_write_to_the_only_part_that_differs_reaches_the_host(node, kept_host, tmp_path, write):
+    host = kept_host(BACKUP | {"db/limit": "2"} | ({} if write == "edit" else {"db/new": "2"}), "--reload=cat app/db/limit >> loaded")
+    done = write_db(node, tmp_path, WRITES[write])
+    assert done.returncode == 0, done.stderr
+    wait_states(node, {"a": "applied"}, ROOT)
+    if write == "confirmed":
+        raftctl.run(node, "confirm", "/app/db", ROOT)
+    raftctl.run(node, "put", "/app/limit", "4", ROOT)
+    host.wait_for(BACKUP | {"db/limit": "3", "limit": "4"})
+    assert loaded(host) in ("23", "233")
+
+
+@pytest.mark.parametrize("mode", tiers.variants(["--repair", "--in-place", '--render=cp -R . "$RAFTFS_OUTPUT"'], ["--repair", "--in-place"]))
+def test_a_host_that_loads_the_backup_keeps_copies_of_its_files(node, publish, start, save, restored, mode):
+    publish(BACKUP)
+    save()
+    host = start(node, "a", mode)
+    wait_states(node, {"a": "applied"})
+    (host.dir / "db/limit").write_text("hotfix")
+    publish(BACKUP | {"db/limit": "newer", "added": "added"}, "--wait")
+    with restored(host.process):
+        pass
+    host.wait_for(BACKUP)
+    wait_states(node, {"a": "applied"})
+    for text in "22", "333":
+        publish(BACKUP | {"limit": text}, "--wait")
+    assert sorted(pathlib.Path(copy).read_text() for copy in re.findall(r'copy="(.*)"', host.log())) == ["added", "hotfix", "newer"]
 
 
 GOOD, MISTAKE = ({"limit": text, "db/limit": text} for text in "12")

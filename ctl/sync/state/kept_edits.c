@@ -17,22 +17,24 @@
 #define LARGE_BYTES (64 << 10)     /* a smaller copy would free too little for an update */
 #define RESERVE_BYTES (1 << 20)    /* that a copy leaves free for the switch and the reload */
 #define LINES_MAX 10
+#define BEFORE_RESTORE "before-restore" WALK_HIDDEN_SUFFIX "/" /* so that such a copy displaces none of an edit */
 
 struct edit {
     const char *path;   /* relative to DIR */
     struct place place; /* where it is now */
     struct stat stat;
+    bool is_from_lost_history; /* sync has written it, but before a restore */
 };
 
 /* ---- keeping one file ---- */
 
-/* No directory has the suffix, so a path can have been both a file and a directory. */
-static void name_copy(const char *path, struct buf *out)
+/* No directory of DIR has the suffix, so a path can have been both a file and a directory. */
+static void name_copy(const struct edit *e, struct buf *out)
 {
-    const char *slash = strrchr(path, '/');
+    const char *path = e->path, *slash = strrchr(path, '/');
     bool has_room = strlen(slash ? slash + 1 : path) + strlen(WALK_HIDDEN_SUFFIX) <= NAME_MAX;
 
-    buf_printf(out, MIRROR_EDITS "/%s%s", path, has_room ? WALK_HIDDEN_SUFFIX : "");
+    buf_printf(out, MIRROR_EDITS "/%s%s%s", e->is_from_lost_history ? BEFORE_RESTORE : "", path, has_room ? WALK_HIDDEN_SUFFIX : "");
 }
 
 static bool flush(const struct edit_keeper *k, int fd)
@@ -114,21 +116,21 @@ static bool copy_or_link(const struct edit_keeper *k, const struct edit *e, cons
 static void keep(struct edit_keeper *k, const struct edit *e)
 {
     struct mirror *m = k->mirror;
+    const char *what = e->is_from_lost_history ? "from before the store's restore" : "that was edited on this host";
     CLEANUP(buf_fini) struct buf copy = {0};
 
-    name_copy(e->path, &copy);
+    name_copy(e, &copy);
     m->edits_due_ns = 0;
     if (copy_or_link(k, e, buf_text(&copy))) {
         if (k->kept_count++ < LINES_MAX)
-            log_warning("sync.edit_kept",
-                        "replacing a file that was edited on this host; keeping it for %d days path=\"%s\" copy=\"%s/%s\"", KEEP_DAYS,
+            log_warning("sync.edit_kept", "replacing a file %s; keeping it for %d days path=\"%s\" copy=\"%s/%s\"", what, KEEP_DAYS,
                         e->path, buf_text(&m->state_path), buf_text(&copy));
     } else if (k->failed_count++ < LINES_MAX) {
         const char *reason = strerror(errno);
         log_warning("sync.edit_not_kept",
-                    "cannot keep a file that was edited on this host; look for it in the state directory before the next change "
+                    "cannot keep a file %s; look for it in the state directory before the next change "
                     "path=\"%s\" state=\"%s\" why=\"%s\"",
-                    e->path, buf_text(&m->state_path), reason);
+                    what, e->path, buf_text(&m->state_path), reason);
     }
 }
 
@@ -139,7 +141,7 @@ void kept_edits_end(struct edit_keeper *k)
     if (k->kept_count > WALK_FSYNCS_MAX)
         walk_syncfs(m->state_fd, &m->yield);
     if (k->kept_count > LINES_MAX)
-        log_warning("sync.edit_kept", "replacing more edited files; keeping them for %d days count=%zu copy=\"%s/" MIRROR_EDITS "\"",
+        log_warning("sync.edit_kept", "replacing more such files; keeping them for %d days count=%zu copy=\"%s/" MIRROR_EDITS "\"",
                     KEEP_DAYS, k->kept_count - LINES_MAX, buf_text(&m->state_path));
 }
 
@@ -158,11 +160,19 @@ static bool is_unwritten(const struct manifest_entry *known, const struct stat *
     return file_identity_matches(&identity, s);
 }
 
+/* The host may have the only copy of the publications that a restore has lost. */
+static bool replaces_lost_history(const struct mirror *m)
+{
+    return m->machine.phase == PHASE_SWITCHING && !m->current.rev;
+}
+
 static bool may_be_edit(const struct mirror *m, const struct manifest *other, const char *path, const struct stat *s)
 {
     if (!S_ISREG(s->st_mode) && !S_ISLNK(s->st_mode))
         return false;
-    return !is_unwritten(manifest_find(&m->current, path), s) && !is_unwritten(manifest_find(other, path), s);
+    if (is_unwritten(manifest_find(other, path), s))
+        return false;
+    return replaces_lost_history(m) || !is_unwritten(manifest_find(&m->current, path), s);
 }
 
 static bool has_contents(const struct manifest *version, const struct edit *e, const uint8_t *sha256)
@@ -176,7 +186,7 @@ static bool has_contents(const struct manifest *version, const struct edit *e, c
     return memcmp(known->sha256, sha256, sizeof known->sha256) == 0;
 }
 
-/* Keeps the file unless the current version or `other` has its contents. */
+/* Keeps the file unless `other` has its contents, or a current version that the store knows. */
 static void keep_if_edited(struct edit_keeper *k, const struct manifest *other, struct edit *e)
 {
     struct mirror *m = k->mirror;
@@ -186,7 +196,10 @@ static void keep_if_edited(struct edit_keeper *k, const struct manifest *other, 
     if (!may_be_edit(m, other, e->path, &e->stat))
         return;
     sha256 = walk_hash(e->place, e->stat.st_mode, &m->yield, bytes) ? bytes : NULL;
-    if (!has_contents(&m->current, e, sha256) && !has_contents(other, e, sha256))
+    if (has_contents(other, e, sha256))
+        return;
+    e->is_from_lost_history = has_contents(&m->current, e, sha256);
+    if (!e->is_from_lost_history || replaces_lost_history(m))
         keep(k, e);
 }
 
@@ -262,20 +275,20 @@ static bool is_unnoticed(struct mirror *m, const struct manifest_entry *known, c
 
     if (edited_ns == known->identity.mtime_ns || edited_ns <= clock_wall_ns() - KEEP_NS)
         return false;
-    name_copy(e->path, &copy);
+    name_copy(e, &copy);
     return edited_ns > mirror_get_time_ns(m, buf_text(&copy));
 }
 
-static void add_displaced(struct edit_keeper *k, const struct manifest *list, const struct manifest_entry *known)
+static void add_displaced(struct edit_keeper *k, const char *tree, const struct manifest *other, const struct manifest_entry *known)
 {
     char hidden[PATH_MAX];
     struct edit e = {.path = known->path};
-    CLEANUP(close_cleanup) int root_fd = walk_open_dir(k->mirror->state_fd, MIRROR_PREVIOUS);
+    CLEANUP(close_cleanup) int root_fd = walk_open_dir(k->mirror->state_fd, tree);
     CLEANUP(close_cleanup) int dir_fd = walk_open_parent(root_fd, walk_stored_name(known->path, known->is_hidden, hidden), &e.place.name);
 
     e.place.dir_fd = dir_fd;
     if (read_status(&e) && is_unnoticed(k->mirror, known, &e))
-        keep_if_edited(k, list, &e);
+        keep_if_edited(k, other, &e);
 }
 
 void kept_edits_add_previous(struct mirror *m, const struct manifest *list)
@@ -284,7 +297,21 @@ void kept_edits_add_previous(struct mirror *m, const struct manifest *list)
 
     for (const struct manifest_entry *e = list->entries; e < list->entries + list->count; e++)
         if (!e->is_intact && e->found.mode && !S_ISDIR(e->found.mode))
-            add_displaced(&k, list, e);
+            add_displaced(&k, MIRROR_PREVIOUS, list, e);
+    kept_edits_end(&k);
+}
+
+/* Hiding has compared each file, and has taken the inode from a changed one. So an ordinary switch makes no system call here. */
+void kept_edits_add_exchanged(struct mirror *m, bool is_discarded)
+{
+    struct edit_keeper k = {.mirror = m};
+
+    for (const struct manifest_entry *e = m->current.entries; e < m->current.entries + m->current.count; e++) {
+        bool may_have_changed = e->is_hidden ? !e->identity.inode : is_discarded;
+        if (may_have_changed && !S_ISDIR(e->mode))
+            add_displaced(&k, MIRROR_BUILD, &m->next, e);
+        loop_yield_if_due(&m->yield);
+    }
     kept_edits_end(&k);
 }
 

@@ -71,17 +71,25 @@ static void retime_original(struct mirror *m)
     retime_tree(m, &m->next, buf_text(&name));
 }
 
+static bool discards_displaced(const struct mirror *m)
+{
+    return m->next.is_none || rewind_needs(m, MIRROR_PREVIOUS);
+}
+
 enum status exchange_switch(struct mirror *m, struct error *ret_error)
 {
+    bool is_discarded = !mirror_hides(m) && discards_displaced(m);
+
     RETURN_IF_ERROR(mirror_check_exchange(m, ret_error));
     if (restores_original(m))
         retime_original(m);
-    if (m->current.count && !m->is_intact)
+    if (m->current.count && (!m->is_intact || !m->current.rev))
         kept_edits_add_dir(m);
     if (!exchange(m) && !(lift(m) && exchange(m)))
         return fail_rename(m, ret_error);
     RETURN_IF_ERROR(flush_parent(m, ret_error));
     kept_tree_hide(m, MIRROR_BUILD, &m->current);
+    kept_edits_add_exchanged(m, is_discarded);
     return ST_OK;
 }
 
@@ -176,7 +184,7 @@ enum status exchange_commit(struct mirror *m, struct error *ret_error)
         RETURN_IF_ERROR(restore_original(m, ret_error));
     if (!walk_exists(m->state_fd, MIRROR_BUILD))
         return ST_OK;
-    if (m->next.is_none || rewind_needs(m, MIRROR_PREVIOUS))
+    if (discards_displaced(m))
         return mirror_discard(m, MIRROR_BUILD, ret_error);
     rewind_note_tree(m, MIRROR_PREVIOUS);
     kept_tree_hide(m, MIRROR_BUILD, &m->current); /* after a switch by release 0.4.0 */
