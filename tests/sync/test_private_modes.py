@@ -156,3 +156,25 @@ def test_it_stays_private_after_a_downgrade(node, publish, app, mode):
     subprocess.run([programs.peer("raftctl-e79a464"), *raftctl.command(node, "sync", "/app", app, "--once", *MODES[mode])[1:]], check=True)
     assert (app / "key").read_text() == "22" and readers(app / "key") == []
     assert "nothing to change" in once(node, app, *MODES[mode])
+
+
+@pytest.mark.parametrize("mode", ["in-place", "file"])
+@pytest.mark.parametrize("is_inherited", [False, True])
+def test_a_sync_that_cannot_keep_the_group_gives_its_own_no_access(node, publish, app, mode, is_inherited):
+    def update(*options):
+        command = raftctl.command(node, "sync", path, target, "--once", *MODES[mode], *options)
+        subprocess.run([program, *command[1:]], user=OTHER_USER + 1, group=OTHER_USER, extra_groups=[], check=True)
+
+    path, target = ("/app/key", app / "key") if mode == "file" else ("/app", app)
+    program = shutil.copy(raftctl.find(), app.parent)
+    for entry in app.parent, app, app / "key":
+        shutil.chown(entry, OTHER_USER + 1, NOBODY)
+    for directory in app.parent, app:
+        directory.chmod(0o2755 if is_inherited else 0o755)
+    (app / "key").chmod(0o640)
+    for text in "1", "22":
+        publish({"key": text})
+        update("--force")
+        assert (app / "key").read_text() == text and readers(app / "key") == ["group"] * is_inherited
+    update("--chmod=g+r")
+    assert stat.S_IMODE((app / "key").stat().st_mode) == 0o640

@@ -15,6 +15,7 @@
 #include "ctl/rollout/plan/candidate.h"
 #include "ctl/sign/signed_tree.h"
 #include "ctl/sync/prepare/changes.h"
+#include "ctl/sync/prepare/private_modes.h"
 #include "ctl/sync/state/rewind.h"
 #include "ctl/sync/state/kept_tree.h"
 
@@ -146,6 +147,8 @@ static bool inherit(struct builder *w, struct manifest_entry *e, struct place fr
     has_rights = keeps_access ? rights_copy_inherited(from, to) : rights_copy(from, to);
     if ((!has_rights && !warn_if_refused(w, "ACL or security label", e)) || fstatat(to.dir_fd, to.name, &s, AT_SYMLINK_NOFOLLOW) < 0)
         return false;
+    if (!w->build->is_source && (s.st_gid != e->found.gid || (!has_rights && rights_digest(from) & RIGHTS_HAS_ACL)))
+        private_modes_close_group(w->mirror, e);
     e->withheld = e->denied | (old && !e->is_shared ? old->withheld & ~old->denied : 0);
     e->revoked = old && !e->is_shared ? old->revoked : 0;
     mode &= ~e->withheld;

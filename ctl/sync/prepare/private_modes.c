@@ -91,6 +91,14 @@ void private_modes_plan(struct mirror *m, struct manifest *plan)
     }
 }
 
+void private_modes_close_group(const struct mirror *m, struct manifest_entry *e)
+{
+    mode_t as_others = (e->found.mode & ~(mode_t)S_IRWXG) | (e->found.mode & S_IRWXO) << 3;
+
+    if (m->options.is_forced && !e->is_shared && !S_ISLNK(e->mode) && !find_own(m, e))
+        e->denied |= find_closed_bits(as_others) & ~find_allowed_bits(&m->options, e->mode);
+}
+
 static bool begins_to_stay_private(const struct manifest_entry *own, const struct manifest_entry *e)
 {
     return e->mode & e->denied && !(own && own->mode & own->denied);

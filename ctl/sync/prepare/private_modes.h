@@ -13,6 +13,8 @@
 
 /* Sets `denied` in each entry. `plan` must have its modes after --chmod, and must have been scanned against DIR. */
 void private_modes_plan(struct mirror *m, struct manifest *plan);
+/* Call it if `e` cannot get the group or the ACL of the entry that it replaces. Another group then gets no more than others had. */
+void private_modes_close_group(const struct mirror *m, struct manifest_entry *e);
 /* Logs the first few entries that begin to stay private, or that take over a narrower mode than they get. */
 void private_modes_log(struct mirror *m, const struct manifest *plan);
 
