@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/config/mode_guard.h"
 
+#include <stdlib.h>
+
 #include "common/cleanup.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/signature.h"
+#include "net/tls/digest.h"
 
 #define GROUP_ACCESS (S_IRGRP | S_IXGRP)
 #define OTHERS_ACCESS (S_IROTH | S_IXOTH)
@@ -13,6 +16,7 @@ struct mode_guard {
     const struct tree *tree;
     const struct chmod_rules *rules;
     struct arena arena;
+    struct buf removed_secrets; /* the sorted digests of the private files that the publication removes */
     size_t opened_count;
     struct summary_line opened; /* the first one; its old mode is 0 if it is new */
 };
@@ -75,6 +79,51 @@ static bool store_has_only_private_files(struct mode_guard *g)
     return has_private;
 }
 
+static bool is_stored_privately(struct mode_guard *g, struct slice key)
+{
+    bool is_closed = is_private(stored_mode(g, key, false));
+
+    while (!is_closed && key.len > g->tree->prefix.len) {
+        key = parent_prefix(key);
+        is_closed = is_private(stored_mode(g, key, true));
+    }
+    return is_closed;
+}
+
+static int compare_digests(const void *a, const void *b)
+{
+    return memcmp(a, b, DIGEST_SHA256_BYTES);
+}
+
+static void list_removed_secrets(struct mode_guard *g, const struct summary *changes)
+{
+    struct buf *list = &g->removed_secrets;
+
+    for (const struct summary_line *line = changes->list; line < changes->list + changes->count; line++) {
+        const Mvccpb__KeyValue *kv =
+            S_ISREG(line->old_mode) && !S_ISREG(line->new_mode) ? key_set_find(&g->current->keys, line->key) : NULL;
+        uint8_t digest[DIGEST_SHA256_BYTES];
+
+        if (!kv || !value_size_of(kv) || !is_stored_privately(g, line->key))
+            continue;
+        digest_sha256(value_of(kv), digest);
+        buf_append(list, value_is_digest(kv) ? kv->value.data : digest, sizeof digest);
+    }
+    if (buf_len(list))
+        qsort(list->data, buf_len(list) / DIGEST_SHA256_BYTES, DIGEST_SHA256_BYTES, compare_digests);
+}
+
+static bool is_moved_secret(const struct mode_guard *g, const struct entry *e)
+{
+    const struct buf *list = &g->removed_secrets;
+    uint8_t digest[DIGEST_SHA256_BYTES];
+
+    if (!buf_len(list))
+        return false;
+    digest_sha256(entry_value(e), digest);
+    return bsearch(digest, list->data, buf_len(list) / sizeof digest, sizeof digest, compare_digests) != NULL;
+}
+
 /* ---- opening ---- */
 
 /* Counts the entry if others gain access to it, and no rule has asked for that. */
@@ -117,7 +166,7 @@ static bool replaces_private_directory(struct mode_guard *g, struct slice key)
 
 /*
  * A secret can change its type or its name in the publication that forgets --chmod. So a file that others can reach also counts if it takes
- * the place of a private entry, or if all files were private and nothing is any longer.
+ * the place of a private entry, if it has the contents of a private file that is removed, or if all files were private and nothing is any longer.
  */
 static void add_replacements(struct mode_guard *g)
 {
@@ -135,7 +184,7 @@ static void add_replacements(struct mode_guard *g)
             replacing = e->key;
         if (e->kind != ENTRY_FILE || key_set_find(&g->current->keys, e->key))
             continue;
-        if (is_below(e->key, replacing) || replaces_private_directory(g, e->key))
+        if (is_below(e->key, replacing) || replaces_private_directory(g, e->key) || is_moved_secret(g, e))
             add_if_opened(g, (struct summary_line){.key = e->key, .new_mode = e->mode});
     }
 }
@@ -153,8 +202,10 @@ static enum status check_opening(struct mode_guard *g, const struct summary *cha
     CLEANUP(buf_fini) struct buf text = {0};
 
     add_changed_modes(g, changes);
-    if (listing_has_files(g->current) && has_addition(changes))
+    if (listing_has_files(g->current) && has_addition(changes)) {
+        list_removed_secrets(g, changes);
         add_replacements(g);
+    }
     if (!g->opened_count)
         return ST_OK;
     key_to_path(g->opened.key, &text);
@@ -215,6 +266,7 @@ enum status mode_guard_check(const struct listing *current, const struct tree *t
     st = check_opening(&g, changes, ret_error);
     if (st == ST_OK)
         st = check_closing(&g, ret_error);
+    buf_fini(&g.removed_secrets);
     arena_fini(&g.arena);
     return st;
 }

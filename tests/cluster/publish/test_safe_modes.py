@@ -93,6 +93,20 @@ def test_what_opens_no_secret_needs_no_option(node, app, host, tmp_path, old, ne
         assert (done.returncode, done.stderr) == (0, "") and modes.items() <= host().items()
 
 
+@pytest.mark.parametrize("secret", ["short", "long" * 1000], ids=["value", "digest"])
+@pytest.mark.parametrize("old", [{"d/key": 0o600}, {"d/": 0o700, "d/key": 0o644}], ids=["file", "directory"])
+def test_a_secret_that_moves_beside_public_files_stays_private(node, app, host, tmp_path, old, secret):
+    def source(modes, name):
+        (make(tmp_path / "source", modes | {"public": 0o644}) / name).write_text(secret)
+        return tmp_path / "source"
+
+    raftctl.run(node, "publish", source(old, "d/key"), app)
+    done = attempt(node, "publish", source({"moved": 0o644}, "moved"), app)
+    assert "moved" not in host() and done.returncode == 1 and f"would open {app}/moved" in done.stderr
+    raftctl.run(node, "publish", source({"moved": 0o600}, "moved"), app)
+    assert host()["moved"] == 0o600
+
+
 def test_one_file_can_be_opened_while_another_stays_private(node, app, host, tmp_path):
     raftctl.run(node, "publish", make(tmp_path / "source", {"certificate": 0o600, "key": 0o600}), app)
     source = make(tmp_path / "source", {"certificate": 0o644, "key": 0o600})
