@@ -178,3 +178,10 @@ def test_a_sync_that_cannot_keep_the_group_gives_its_own_no_access(node, publish
         assert (app / "key").read_text() == text and readers(app / "key") == ["group"] * is_inherited
     update("--chmod=g+r")
     assert stat.S_IMODE((app / "key").stat().st_mode) == 0o640
+
+
+def test_under_umask_0_others_can_write_only_what_the_render_command_opens(node, publish, tmp_path):
+    publish({"key": "1"})
+    render = '--render=cd "$RAFTFS_OUTPUT"; mkdir dir; echo 1 >file; echo 1 >opened; chmod o+w opened'
+    subprocess.run(raftctl.command(node, "sync", "/app", tmp_path / "app", "--once", render), umask=0, check=True)
+    assert [entry.name for entry in (tmp_path / "app").iterdir() if entry.stat().st_mode & stat.S_IWOTH] == ["opened"]

@@ -202,6 +202,8 @@ static _Noreturn void run_child(const struct hook_call *call, int output_fd, cha
         exit_child("cannot mount the new version for the command: ");
     if (call->runs_in_dir && chdir(call->dir) < 0)
         exit_child("cannot enter the new version: ");
+    if (call->output) /* under umask 0, every user could change the rendered files */
+        umask(umask(0) | S_IWOTH);
     execve("/bin/sh", argv, variables);
     exit_child("cannot start /bin/sh: ");
 }
