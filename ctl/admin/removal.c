@@ -428,7 +428,9 @@ static enum status deny_name(struct client *c, const char *user, struct error *r
     st = registry_deny_user(&r, user, ret_error);
     if (st != ST_NO_SPACE && st != ST_INDEX_FULL && st != ST_CORRUPT_CLUSTER)
         return st;
-    if (c->tls)
+    if (st != ST_CORRUPT_CLUSTER)
+        st = user_defer_denial(c, user, ret_error);
+    if (st != ST_OK && c->tls)
         fprintf(stderr, "raftctl: warning: cannot record the removal, so do not add that name again before raftctl rotate-ca: %s\n",
                 ret_error->text);
     return ST_OK;

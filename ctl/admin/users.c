@@ -8,10 +8,12 @@
 #include "ctl/client/secret.h"
 #include "ctl/rollout/hosts/report.h"
 #include "fskeys/ns.h"
+#include "proto/certificates.h"
 #include "proto/field_numbers.h"
 #include "proto/wire.h"
 
 #define GROUP_ROLE_PREFIX "group:"
+#define REMOVED_ROLE_PREFIX "removed-user:"
 
 /* Sends a request with one or two strings. The status `tolerated` means that there was nothing to do. */
 static enum status send_names(struct client *c, enum rpc_method method, const char *first, const char *second, enum status tolerated,
@@ -40,13 +42,53 @@ static enum status add_without_password(struct client *c, const char *name, stru
     return st == ST_USER_EXISTS ? ST_OK : st;
 }
 
+enum status user_defer_denial(struct client *c, const char *name, struct error *ret_error)
+{
+    CLEANUP(buf_fini) struct buf role = {0};
+
+    buf_printf(&role, REMOVED_ROLE_PREFIX "%s", name);
+    return send_names(c, RPC_ROLE_ADD, buf_text(&role), "", ST_ROLE_EXISTS, ret_error);
+}
+
+static enum status check_deferred_denial(struct client *c, const char *name, struct error *ret_error)
+{
+    CLEANUP(buf_fini) struct buf role = {0};
+    enum status st;
+
+    buf_printf(&role, REMOVED_ROLE_PREFIX "%s", name);
+    st = send_names(c, RPC_ROLE_GET, buf_text(&role), "", ST_OK, ret_error);
+    if (st == ST_OK)
+        return error_set(ret_error, ST_USER_EXISTS, "%s: " CERT_DENIED_USER_TEXT, name);
+    return st == ST_ROLE_NOT_FOUND ? ST_OK : st;
+}
+
+enum status users_finish_denials(struct client *c, struct error *ret_error)
+{
+    const Etcdserverpb__AuthRoleListResponse *r = NULL;
+    CLEANUP(arena_fini) struct arena arena = {0};
+
+    arena_init(&arena);
+    RETURN_IF_ERROR(rpc_call(c, RPC_ROLE_LIST, slice_of(NULL, 0), &arena, &r, ret_error));
+    for (size_t i = 0; i < r->n_roles; i++) {
+        CLEANUP(registry_fini) struct registry registry = {0};
+
+        registry_init(&registry, c);
+        if (!slice_has_prefix(slice_of_text(r->roles[i]), slice_of_text(REMOVED_ROLE_PREFIX)))
+            continue;
+        RETURN_IF_ERROR(registry_deny_user(&registry, r->roles[i] + strlen(REMOVED_ROLE_PREFIX), ret_error));
+        RETURN_IF_ERROR(role_delete(c, r->roles[i], ret_error));
+    }
+    return ST_OK;
+}
+
 enum status user_check_name(struct client *c, const char *name, struct error *ret_error)
 {
     CLEANUP(registry_fini) struct registry r = {0};
-    enum status st;
+    enum status st = check_deferred_denial(c, name, ret_error); /* first, because users_finish_denials deletes the role last */
 
     registry_init(&r, c);
-    st = registry_check_user(&r, name, ret_error);
+    if (st == ST_OK)
+        st = registry_check_user(&r, name, ret_error);
     return st == ST_CORRUPT_CLUSTER ? ST_OK : st; /* the member checks the name too */
 }
 

@@ -5,7 +5,7 @@ import itertools
 
 import pytest
 from deployments import set_up
-from walkthrough import refusal
+from walkthrough import refusal, wait_for
 
 DENIED = "first run raftctl rotate-ca"
 ETCDCTL = "(set -a; . /etc/raftfs/raftctl.env; etcdctl {})".format
@@ -34,6 +34,20 @@ def test_the_name_of_a_removed_user_is_refused_until_the_ca_is_replaced(machines
     a.run(f"{add('typo')}\nraftctl rotate-ca --programs-ready\n{add('ci')}")
     assert "certificate" in refusal(a, f"ETCDCTL_COMMAND_TIMEOUT=2s {read_as('ci')}")
     a.run(f"rm -r ci\n{issue('ci')}")
+
+
+def test_a_full_store_records_the_removal_too(machines):
+    (a,) = set_up(machines)
+    a.run(f"{issue('ci')}\nfor n in 1 2 3; do head -c 1M /dev/urandom | raftctl put /fill$n; done")
+    a.run("echo ETCD_QUOTA_BACKEND_BYTES=1000000 >>/etc/default/raftd\nsystemctl restart raftd")
+    wait_for(a, "touch /mnt/raftfs/fill1 2>&1 | grep 'No space'")
+    a.run("raftctl user remove ci")
+    assert DENIED in refusal(a, add("ci"))
+    refusal(a, read_as("ci"))
+    a.run("sed -i /^ETCD_QUOTA/d /etc/default/raftd\nsystemctl restart raftd")
+    wait_for(a, f"{ETCDCTL('alarm disarm')} && raftctl put /app/limit 10")
+    assert DENIED in refusal(a, add("ci"))
+    a.run(f"raftctl rotate-ca --programs-ready\n{add('ci')}")
 
 
 @pytest.mark.full

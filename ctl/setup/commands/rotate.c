@@ -6,6 +6,7 @@
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
+#include "ctl/admin/users.h"
 #include "ctl/certs/bundle.h"
 #include "ctl/certs/registry.h"
 #include "ctl/client/retry.h"
@@ -152,6 +153,7 @@ static enum status start(struct step *s, struct error *ret_error)
         rotation.retired_ids[i] = s->rotation->retired_ids[i];
     rotation.retired_ids[kept] = s->rotation ? s->rotation->id : old_id;
     rotation.n_retired_ids = kept + 1;
+    RETURN_IF_ERROR(users_finish_denials(s->registry.client, ret_error));
     RETURN_IF_ERROR(registry_mark_denied_users(s->registry.client, id, ret_error));
     RETURN_IF_ERROR(machine_write(MACHINE_NEXT_CA_KEY, buf_slice(&next.key), MACHINE_ROOT, ret_error));
     RETURN_IF_ERROR(store_rotation(s, &rotation, buf_slice(&s->own.ca.key), ret_error));
