@@ -84,4 +84,4 @@ def test_a_machine_keeps_its_name_free_unless_its_keys_are_unknown(machines):
     b.run("ssh a raftctl invite b --mount-only | raftctl join\nraftctl get /app/limit")
 
     a.run(f"{ETCDCTL('user delete mount-b')}\n{add('mount-b')}")  # as after an interrupted removal
-    refusal(b, "raftctl get /app/limit")
+    refusal(b, "ETCDCTL_COMMAND_TIMEOUT=2s raftctl get /app/limit")
