@@ -42,11 +42,18 @@ static size_t leased_bytes_added(struct state *s, const struct kv_write *w)
 }
 
 /* A key counts for the user who granted its lease. etcd lets other users attach keys too, so they can use only a part of that limit. */
+bool reserved_lease_has_space(const struct state *s, uint64_t user, const struct lease *lease, uint64_t added_bytes)
+{
+    uint64_t total = leases_usage(&s->leases, lease->user).key_bytes + added_bytes;
+
+    return total <= (lease->user == user ? USER_LEASED_BYTES_MAX : FOREIGN_LEASED_BYTES_MAX);
+}
+
 enum status reserved_charge_lease(struct state *s, const struct kv_write *w)
 {
     const struct lease *lease = w->lease ? leases_find(&s->leases, w->lease) : NULL;
     size_t added = lease ? leased_bytes_added(s, w) : 0;
-    uint64_t user, total;
+    uint64_t user;
 
     if (!added)
         return ST_OK;
@@ -54,12 +61,7 @@ enum status reserved_charge_lease(struct state *s, const struct kv_write *w)
     if (s->members.level >= LEVEL_0_6 && s->leases.bytes + s->added_leased_bytes > LEASES_BYTES_MAX)
         return ST_LIMIT;
     user = state_limited_user(s);
-    if (!user)
-        return ST_OK;
-    total = leases_usage(&s->leases, lease->user).key_bytes + s->added_leased_bytes;
-    if (lease->user == user)
-        return total > USER_LEASED_BYTES_MAX ? ST_LEASE_LIMIT : ST_OK;
-    return total > FOREIGN_LEASED_BYTES_MAX ? ST_LEASE_LIMIT : ST_OK;
+    return user && !reserved_lease_has_space(s, user, lease, s->added_leased_bytes) ? ST_LEASE_LIMIT : ST_OK;
 }
 
 /* ---- reserved keys ---- */

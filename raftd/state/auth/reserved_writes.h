@@ -22,6 +22,8 @@ enum status reserved_check_form(const struct state *s, const struct principal *w
                                 const struct kv_write *w) MUST_CHECK;
 /* Charges a key of the family to the current command's user. Fails with the family's over_limit or ST_PERMISSION_DENIED. */
 enum status reserved_charge_key(struct state *s, const struct key_family *f, const struct kv_write *w) MUST_CHECK;
+/* Returns whether the limits let this user add so many bytes of keys to the lease. */
+bool reserved_lease_has_space(const struct state *s, uint64_t user, const struct lease *lease, uint64_t added_bytes);
 /* Charges a write of the current command to its lease, if it has one. Fails with ST_LEASE_LIMIT or ST_LIMIT. */
 enum status reserved_charge_lease(struct state *s, const struct kv_write *w) MUST_CHECK;
 /* Checks that one more lease fits into its user's part of the quota. Fails with ST_LEASE_LIMIT. */
