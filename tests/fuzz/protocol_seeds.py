@@ -34,6 +34,8 @@ PENDING_KEY = b"\0pending:/app/\x00300"
 ROLLBACK = encode("TxnRequest", compare={"key": KEY, "target": 2, "mod_revision": -1}, success={"request_put": {"key": KEY, "value": b"old"}})
 # ROLLBACK restores KEY only if it was written in the same revision as the pending key.
 PUBLICATION = "KV/Txn", {"success": [{"request_put": values} for _, values in (put(KEY, b"new"), put(PENDING_KEY, ROLLBACK))]}
+EXPIRING_FILE = {"compare": {"key": KEY, "target": 4, "lease": LEASE}, "success": {"request_put": {"key": KEY, "value": b"old"}}}
+EXPIRING = encode("TxnRequest", success={"request_txn": {"success": {"request_txn": EXPIRING_FILE}}})
 STAGED = put(CHUNK_KEY, chunk((b"/app/b", b"new"), conditions=[{"key": b"/app/b", "max_rev": 9}]), LEASE)
 REPORT = {
     "format": 2, "dir": "/etc/app", "file": "a", "revision": 3, "seen": 4, "keys": 1, "time": 9, "cluster": 7, "rejected": 4, "error": "a\\012b",
@@ -51,6 +53,11 @@ SEQUENCES = {
     "rollback": [PUBLICATION],
     "confirmation": [PUBLICATION, put(b"\0attr:/\0app/\1", NOTE), ("KV/DeleteRange", {"key": PENDING_KEY})],
     "staged-rollback": [STAGED, put(PENDING_KEY, encode("StagedRollback", chunks={"lease": LEASE, "count": 1}))],
+    "expiring-rollback": [put(PENDING_KEY, EXPIRING)],
+    "staged-expiring-rollback": [
+        STAGED,
+        put(PENDING_KEY, encode("StagedRollback", chunks={"lease": LEASE, "count": 1}) + encode("ExpiringRollback", txn=EXPIRING)),
+    ],
     "leased": [
         put(b"\0lease:a", encode("LeaseOwner", uid={"id": 1}, store_user=b"a"), LEASE),
         put(b"\0lock:/app/a\0f%016x%016x%016x" % (LEASE, 1, 1), b"s0-9", LEASE),
