@@ -130,8 +130,16 @@ static bool is_rejection(enum status st)
     return is_invalid || st == ST_STALE || st == ST_LEASE_NOT_FOUND || st == ST_NOT_A_RESTORE;
 }
 
+static void report_left_out(struct node *n, const struct due_rollback *d)
+{
+    for (struct slice rest = buf_slice(&d->leases.left_out); rest.len;) {
+        const char *file = (const char *)slice_cut_at(&rest, 0).data;
+        node_report_event(n, &(struct node_event){.kind = NODE_ROLLBACK_LEFT_OUT, .rev = d->rev, .file = file});
+    }
+}
+
 /* Moves on to the next attempt if the current one has failed for good. The next attempt reports why, unless the key was confirmed. */
-static bool next_attempt(struct due_rollback *d, enum status st)
+static bool next_attempt(struct node *n, struct due_rollback *d, enum status st)
 {
     enum rollback_attempt last = st == ST_REQUEST_TOO_LARGE ? ROLLBACK_DELETE_LONG_KEY : ROLLBACK_DELETE_KEY;
 
@@ -140,6 +148,7 @@ static bool next_attempt(struct due_rollback *d, enum status st)
         return true;
     }
     if (d->is_prelude && is_rejection(st)) {
+        report_left_out(n, d);
         d->is_prelude_done = true;
         return true;
     }
@@ -151,14 +160,6 @@ static bool next_attempt(struct due_rollback *d, enum status st)
     return true;
 }
 
-static void report_left_out(struct node *n, const struct due_rollback *d)
-{
-    for (struct slice rest = buf_slice(&d->leases.left_out); rest.len;) {
-        const char *file = (const char *)slice_cut_at(&rest, 0).data;
-        node_report_event(n, &(struct node_event){.kind = NODE_ROLLBACK_LEFT_OUT, .rev = d->rev, .file = file});
-    }
-}
-
 static void on_done(void *arg, enum status st, struct slice answer)
 {
     struct node *n = arg;
@@ -167,7 +168,7 @@ static void on_done(void *arg, enum status st, struct slice answer)
 
     (void)answer;
     r->is_in_flight = false;
-    if (next_attempt(d, st))
+    if (next_attempt(n, d, st))
         return;
     if (st == ST_OK)
         report_left_out(n, d);
@@ -287,7 +288,7 @@ static enum status try_attempt(struct node *n, struct due_rollback *d)
 
 static void roll_back(struct node *n, struct due_rollback *d)
 {
-    while (next_attempt(d, try_attempt(n, d)))
+    while (next_attempt(n, d, try_attempt(n, d)))
         ;
 }
 

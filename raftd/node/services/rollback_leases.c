@@ -4,6 +4,7 @@
 #include "common/escape.h"
 #include "proto/fields.h"
 #include "raftd/state/auth/lease_access.h"
+#include "raftd/state/auth/reserved_writes.h"
 #include "raftd/state/auth/rollback_rules.h"
 #include "raftd/state/kv/author.h"
 
@@ -22,9 +23,14 @@ static Etcdserverpb__PutRequest *find_expiring_put(const Etcdserverpb__TxnReques
     return txn->success[0]->request_put;
 }
 
-static bool may_use_lease(const struct state *s, const struct principal *who, int64_t lease, struct slice key)
+/* The state machine does not apply a user's limits to a rollback. added_bytes: of the keys that get a lease, including this one. */
+static bool may_use_lease(const struct state *s, const struct principal *who, int64_t id, struct slice key, uint64_t added_bytes)
 {
-    return leases_check_attach(&s->leases, lease, key) == ST_OK && state_authorize_lease(s, who, AUTH_WRITE, lease) == ST_OK;
+    const struct lease *lease = leases_find(&s->leases, id);
+
+    if (!lease || leases_check_attach(&s->leases, id, key) != ST_OK || state_authorize_lease(s, who, AUTH_WRITE, id) != ST_OK)
+        return false;
+    return auth_authorize_admin(&s->auth, who) == ST_OK || reserved_lease_has_space(s, author_id_of_name(who->user), lease, added_bytes);
 }
 
 static void leave_out(struct rollback_leases *result, struct slice key)
@@ -39,12 +45,14 @@ void rollback_attach_leases(const struct state *s, struct slice author, bool may
                             struct rollback_leases *result)
 {
     const struct principal who = {.user = author_user(author), .auth_revision = auth_revision(&s->auth)};
+    uint64_t added_bytes = 0;
 
     for (size_t i = 0; i < txn->n_success; i++) {
         const Etcdserverpb__TxnRequest *step = nested_txn(txn->success[i]);
         Etcdserverpb__TxnRequest *file = step && step->n_success ? nested_txn(step->success[0]) : NULL;
         Etcdserverpb__PutRequest *put = find_expiring_put(file);
         struct mvcc_span span = {.point = true};
+        uint64_t bytes;
         bool may_write;
 
         if (!put)
@@ -52,7 +60,9 @@ void rollback_attach_leases(const struct state *s, struct slice author, bool may
         result->has_any = true;
         span.from = slice_of_field(put->key);
         may_write = auth_authorize_at(&s->auth, &who, AUTH_WRITE, &span, s->members.level) == ST_OK;
-        if (may_attach && may_write && may_use_lease(s, &who, file->compare[0]->lease, span.from)) {
+        bytes = added_bytes + span.from.len + LEASED_KEY_BYTES;
+        if (may_attach && may_write && may_use_lease(s, &who, file->compare[0]->lease, span.from, bytes)) {
+            added_bytes = bytes;
             put->lease = file->compare[0]->lease;
             file->n_compare = 0;
             continue;
