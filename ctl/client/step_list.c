@@ -9,6 +9,7 @@
 struct step {
     Raftfs__Step message; /* must be first: the list points to it */
     int64_t lease;
+    bool is_restriction;
 };
 
 void step_list_init(struct step_list *l)
@@ -46,6 +47,16 @@ void step_list_attach(struct step_list *l, int64_t lease)
 int64_t step_lease(const Raftfs__Step *s)
 {
     return ((const struct step *)s)->lease;
+}
+
+void step_list_mark_restriction(struct step_list *l)
+{
+    ((struct step *)l->list[l->count - 1])->is_restriction = true;
+}
+
+bool step_is_restriction(const Raftfs__Step *s)
+{
+    return ((const struct step *)s)->is_restriction;
 }
 
 static Raftfs__Condition *add_condition(struct step_list *l, struct slice from, struct slice end)

@@ -33,6 +33,9 @@ void step_list_else_put(struct step_list *l, struct slice key, struct slice valu
 void step_list_attach(struct step_list *l, int64_t lease);
 /* Returns that lease for a step of any list, or 0. */
 int64_t step_lease(const Raftfs__Step *s);
+/* Records that the step takes readers from a directory, which is the key of its first condition. */
+void step_list_mark_restriction(struct step_list *l);
+bool step_is_restriction(const Raftfs__Step *s);
 
 /* Appends a step of another list, which must outlive this one. */
 void step_list_borrow(struct step_list *l, Raftfs__Step *s);

@@ -19,6 +19,7 @@
 #define EXPIRING_PARTS 4                /* for an expiring file: another nested transaction, its comparison and two deletes */
 #define EXPIRING_BYTES_MAX (256u << 10) /* of the expiring files in a staged rollback, which its pending key holds */
 #define EXPIRING_FILES_MAX 500u
+#define REMOVALS_FACTOR 2u /* beyond those limits and up to this multiple, it only removes what has replaced them */
 
 void changes_init(struct changes *ch, struct slice directory, bool is_dry_run)
 {
@@ -248,6 +249,7 @@ struct split {
     struct step_list steps, rollback; /* for the staged commit */
     struct step_list leased;          /* the steps that follow it */
     struct buf expiring;              /* the part of the rollback that is stored as a transaction */
+    size_t expiring_count;            /* its steps */
 };
 
 static void split_fini(struct split *p)
@@ -266,25 +268,66 @@ static void warn_of_file(const Raftfs__Step *s, const char *effect, const char *
     fprintf(stderr, "raftctl: warning: %s %s, because %s\n", buf_text(&path), effect, reason);
 }
 
+/* Returns whether the step at this index takes readers from a directory with an expiring file. The steps of files are sorted. */
+static bool hides_expiring_file(const struct step_list *l, size_t at)
+{
+    if (!step_is_restriction(l->list[at]))
+        return false;
+    for (size_t i = at + 1; i < l->count && l->list[i]->n_conditions; i++) {
+        if (!slice_has_prefix(slice_of_field(l->list[i]->conditions[0]->key), slice_of_field(l->list[at]->conditions[0]->key)))
+            return false;
+        if (step_lease(l->list[i]))
+            return true;
+    }
+    return false;
+}
+
+/* Reserves space for a step in split.expiring, within so many times the limits for expiring files. */
+static bool reserve_expiring(struct split *p, size_t bytes, size_t factor)
+{
+    if (p->expiring_count >= factor * EXPIRING_FILES_MAX || buf_len(&p->expiring) + bytes > factor * EXPIRING_BYTES_MAX)
+        return false;
+    p->expiring_count++;
+    return true;
+}
+
+/*
+ * The chunks must not delete a file that has replaced an expiring one. That is no restore, so it would fail the whole rollback of a
+ * publisher that has lost its permission (raftd/state/auth/rollback_rules.h).
+ */
+static void split_expiring(const Raftfs__Step *s, bool warns, struct split *p)
+{
+    CLEANUP(step_list_fini) struct step_list removal = {0};
+    const char *effect = "would not return with the automatic rollback";
+
+    step_list_add_removal(&p->rollback, s, false);
+    if (reserve_expiring(p, raftfs__step__get_packed_size(s), 1)) {
+        encode_expiring(s, &p->expiring);
+        return;
+    }
+    step_list_init(&removal);
+    step_list_add_removal(&removal, s, true);
+    if (removal.list[0]->n_success && reserve_expiring(p, raftfs__step__get_packed_size(removal.list[0]), REMOVALS_FACTOR))
+        encode_optional(removal.list[0], &p->expiring);
+    else if (removal.list[0]->n_success)
+        effect = "would stay as published after the automatic rollback";
+    if (warns)
+        warn_of_file(s, effect, "that has no space for more expiring files");
+}
+
 static void split_rollback(const struct changes *ch, struct split *p)
 {
-    size_t count = 0;
-
     p->rollback.restores = ch->rollback.restores;
     for (size_t i = 0; i < ch->rollback.count; i++) {
         Raftfs__Step *s = ch->rollback.list[i];
-        bool fits;
-        if (!step_lease(s)) {
-            step_list_borrow(&p->rollback, s);
+        if (step_lease(s)) {
+            split_expiring(s, !ch->is_dry_run, p);
             continue;
         }
-        fits = count < EXPIRING_FILES_MAX && buf_len(&p->expiring) + raftfs__step__get_packed_size(s) <= EXPIRING_BYTES_MAX;
-        count += fits;
-        if (fits)
-            encode_expiring(s, &p->expiring);
-        else if (!ch->is_dry_run)
-            warn_of_file(s, "would not return with the automatic rollback", "that has no space for more expiring files");
-        step_list_add_removal(&p->rollback, s, !fits);
+        step_list_borrow(&p->rollback, s);
+        /* Expiring files return before the commit, so their directory must be private by then. Without space, none of them follows. */
+        if (hides_expiring_file(&ch->rollback, i) && reserve_expiring(p, 0, 1))
+            encode_optional(s, &p->expiring);
     }
 }
 

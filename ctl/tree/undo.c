@@ -325,19 +325,25 @@ static bool needs_new_id(const struct undo *u, const struct undo_file *f, const 
     return f->is_restricted || loses_readers(u, f, before, now);
 }
 
+static bool is_restricted_directory(struct undo *u, const struct undo_file *f)
+{
+    struct entry before, now;
+
+    if (!is_directory(f))
+        return false;
+    before = entry_of_key(u->before, f->key, true, &u->arena);
+    now = entry_of_key(u->now, f->key, true, &u->arena);
+    return loses_readers(u, f, &before, &now);
+}
+
 /* Marks the files below the directories that lose readers. */
 static void mark_restricted(struct undo *u)
 {
     struct slice restricted = {0};
 
     for (struct undo_file *f = u->list; f < u->list + u->count; f++) {
-        struct entry before, now;
         f->is_restricted = restricted.len && slice_has_prefix(f->key, restricted);
-        if (f->is_restricted || !is_directory(f))
-            continue;
-        before = entry_of_key(u->before, f->key, true, &u->arena);
-        now = entry_of_key(u->now, f->key, true, &u->arena);
-        if (loses_readers(u, f, &before, &now))
+        if (!f->is_restricted && is_restricted_directory(u, f))
             restricted = f->key;
     }
 }
@@ -518,6 +524,8 @@ static struct slice build_steps(struct undo *u, bool is_required, struct step_li
         s.attributes.value = arena_copy(&steps->arena, s.attributes.value); /* the steps may outlive u */
         step_list_begin(steps, is_required);
         step_list_attach(steps, s.file.lease);
+        if (is_restricted_directory(u, &u->list[i]))
+            step_list_mark_restriction(steps);
         stage_step(steps, &s.file, is_required);
         stage_step(steps, &s.attributes, is_required);
     }

@@ -11,7 +11,7 @@ import raftctl
 import relays
 import servers
 from admin import Admin
-from conftest import CHECK, paused, put, wait_states
+from conftest import CHECK, paused, put, wait_soaking, wait_states
 from h2c import field
 from signatures import Key, attempt, needs_ssh_keygen
 from syncing import fill
@@ -182,6 +182,19 @@ def test_a_signed_directory_returns_as_a_whole(node, publish, tmp_path, path):
     raftctl.run(node, "verify", "/app", key.verify)
 
 
+@needs_ssh_keygen
+@pytest.mark.parametrize("form", ["revert --to", "undo"])
+def test_a_signed_file_returns_with_its_lease(node, publish, tmp_path, form):
+    key = Key(tmp_path, "key")
+    publish({"limit": "1", "web": "up"}, key.sign)
+    good = register(node, "web", LIVE)
+    publish({"limit": "2"}, key.sign, "--max-delete=100%")
+    register(node, "web", OTHER, "intruder")
+    succeed(node, *(["revert", "--to", good, "/app"] if form == "revert --to" else ["undo", "/app"]))
+    assert files(node)["web"] == ("up", LIVE)
+    raftctl.run(node, "verify", "/app", key.verify)
+
+
 class Saboteur(relays.Relay):
     """Ends a lease just before the request with the marker passes."""
 
@@ -264,6 +277,18 @@ def test_the_rollback_of_wait(node, publish, start, begin, tmp_path, bulk):
     assert files(node) == RESTORED
 
 
+def test_the_rollback_of_waves(node, publish, start, begin, tmp_path):
+    publish({"limit": "1"})
+    register_four(node)
+    start(node, "a")
+    wait_states(node, {"a": "applied"})
+    publisher = begin("publish", fill(tmp_path / "bad", BAD), "/app", "--waves=1", "--soak=1d", "--max-delete=100%")
+    wait_soaking(publisher)
+    end(node, ENDED)
+    publisher.terminate()
+    assert publisher.wait() != 0 and files(node) == RESTORED
+
+
 def test_a_rollback_whose_only_file_has_expired(node, publish, start, begin, tmp_path):
     publish({"limit": "1"})
     register(node, "web", ENDED)
@@ -335,6 +360,66 @@ def test_a_staged_rollback_names_the_files_that_it_cannot_hold(raftd, tmp_path, 
         assert "/app/large would not return" in publish_to(node, tmp_path, {"limit": "2", "large": "2"}, "--confirm=1m").stderr
         pass_deadline(node, clock)
         assert files(node) == {"limit": ("1", 0), "small": ("up", LIVE)}
+
+
+def test_a_file_that_a_staged_rollback_cannot_hold_does_not_fail_the_rest(raftd, tmp_path, clock):
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"], clock=clock) as node:
+        publish_to(node, tmp_path, {"limit": "1", "bulk0": "x" * 1_300_000})
+        add_team(node)
+        register(node, "large", LIVE, "x" * 300_000)
+        node.call(AUTH + "AuthEnable")
+        publish_to(node, tmp_path, {"limit": "2", "large": "2"}, "--confirm=1m", TEAM)
+        Admin(node, ROOT)("user", "remove", "team")
+        pass_deadline(node, clock, ROOT)
+        wait_until("the log names the file", lambda: "file=/app/own" in node.log_path.read_text())
+
+
+@pytest.mark.parametrize("texts", [{}, {"private/plain": "2"}], ids=["removed", "opened"])
+def test_a_staged_rollback_never_shows_a_file_of_a_private_directory(timed, clock, tmp_path, texts):
+    source = fill(tmp_path / "first", {"limit": "1", "private/plain": "1", **BULK})
+    (source / "private").chmod(0o700)
+    succeed(timed, "publish", source, "/app")
+    good = register(timed, "private/token", LIVE)
+    publish_to(timed, tmp_path, {"limit": "2", **texts}, "--confirm=1m", "--chmod=o+rX")
+    pass_deadline(timed, clock)
+    assert files(timed)["private/token"] == ("up", LIVE)
+    with timed.channel() as channel:
+        (token,) = kv.pages(channel, b"/app/private/token")
+    assert "mode" not in succeed(timed, "diff", good, h2c.parse(token)[3][0], "/app/private").stdout
+
+
+def store_rollback(node, user, puts):
+    """Stores a rollback for /app that raftctl has not written. It asks for each (key, lease), in the form of proto/pending.h."""
+    steps = b""
+    for key, lease in puts:
+        file = field(1, field(2, 4) + field(3, key) + field(8, lease)) + field(2, field(2, kv.put_message(key, b"up")))
+        steps += field(2, field(4, field(2, field(4, file))))
+    steps += field(2, field(2, kv.put_message(b"/app/limit", b"1")))
+    token = h2c.parse(node.call(AUTH + "Authenticate", field(1, user) + field(2, b"secret")))[2][0]
+    node.metadata = {"token": token.decode()}
+    node.call(kv.PUT, kv.put_message(b"\0pending:/app/\x0060", steps))
+    node.metadata = {}
+
+
+def test_a_stored_rollback_cannot_use_a_forbidden_lease(timed, clock):
+    add_team(timed)
+    put(timed, b"/app/limit", b"2")
+    timed.call(AUTH + "AuthEnable")
+    store_rollback(timed, b"team", [(b"/app/allowed", LIVE), (b"/app/forbidden", OTHER)])
+    pass_deadline(timed, clock, ROOT)
+    disable_authentication(timed)
+    assert files(timed)["allowed"] == ("up", LIVE) and "forbidden" not in files(timed)
+
+
+def test_a_stored_rollback_keeps_the_limit_of_a_lease(timed, clock):
+    add_team(timed)
+    put(timed, b"/app/limit", b"2")
+    for i in range(560):  # other users can add keys to a lease up to 16 MiB
+        register(timed, f"{i:030000}", LIVE)
+    timed.call(AUTH + "AuthEnable")
+    store_rollback(timed, b"team", [(b"/app/excess", LIVE)])
+    pass_deadline(timed, clock, ROOT)
+    assert raftctl.refusal(timed, "get", "/app/excess", ROOT)
 
 
 @in_both_sizes
