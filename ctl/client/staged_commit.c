@@ -133,6 +133,20 @@ static enum status probe(struct upload *u, int64_t *ret_rev, struct error *ret_e
     return st;
 }
 
+bool staged_commit_is_too_large(struct client *c, struct slice directory, struct slice expiring)
+{
+    CLEANUP(buf_fini) struct buf key = {0}, value = {0};
+    CLEANUP(txn_batch_fini) struct txn_batch batch = {.key = directory, .is_dry_run = true};
+    struct error ignored; /* the commit reports any other failure */
+    int64_t rev;
+
+    staging_key(directory, 0, 0, &key);
+    buf_append_slice(&value, expiring);
+    buf_append_slice(&value, expiring); /* leaves half of the request to the rest of the commit */
+    txn_batch_put(&batch, buf_slice(&key), buf_slice(&value), 0);
+    return status_has_rule(txn_batch_commit(&batch, c, &rev, &ignored), RETRY_SMALLER);
+}
+
 static uint64_t key_memory(const struct step_list *l)
 {
     uint64_t sum = 0;

@@ -22,6 +22,8 @@ struct staged_commit {
     struct slice expiring;      /* the transaction of a raftfs.ExpiringRollback; may be empty */
 };
 
+/* Returns whether this value of staged_commit.expiring is too large for the members' --max-request-bytes. Sends one request. */
+bool staged_commit_is_too_large(struct client *c, struct slice directory, struct slice expiring);
 /* Returns whether the store is raftd at cluster version 5 or later. Returns false if its status cannot be read. */
 bool staged_commit_is_supported(struct client *c);
 

@@ -250,6 +250,7 @@ struct split {
     struct step_list leased;          /* the steps that follow it */
     struct buf expiring;              /* the part of the rollback that is stored as a transaction */
     size_t expiring_count;            /* its steps */
+    size_t expiring_bytes_max;
 };
 
 static void split_fini(struct split *p)
@@ -285,7 +286,7 @@ static bool hides_expiring_file(const struct step_list *l, size_t at)
 /* Reserves space for a step in split.expiring, within so many times the limits for expiring files. */
 static bool reserve_expiring(struct split *p, size_t bytes, size_t factor)
 {
-    if (p->expiring_count >= factor * EXPIRING_FILES_MAX || buf_len(&p->expiring) + bytes > factor * EXPIRING_BYTES_MAX)
+    if (p->expiring_count >= factor * EXPIRING_FILES_MAX || buf_len(&p->expiring) + bytes > factor * p->expiring_bytes_max)
         return false;
     p->expiring_count++;
     return true;
@@ -315,13 +316,17 @@ static void split_expiring(const Raftfs__Step *s, bool warns, struct split *p)
         warn_of_file(s, effect, "that has no space for more expiring files");
 }
 
-static void split_rollback(const struct changes *ch, struct split *p)
+static void split_rollback(const struct changes *ch, bool warns, struct split *p)
 {
+    step_list_fini(&p->rollback);
+    step_list_init(&p->rollback);
+    buf_clear(&p->expiring);
+    p->expiring_count = 0;
     p->rollback.restores = ch->rollback.restores;
     for (size_t i = 0; i < ch->rollback.count; i++) {
         Raftfs__Step *s = ch->rollback.list[i];
         if (step_lease(s)) {
-            split_expiring(s, !ch->is_dry_run, p);
+            split_expiring(s, warns, p);
             continue;
         }
         step_list_borrow(&p->rollback, s);
@@ -332,7 +337,7 @@ static void split_rollback(const struct changes *ch, struct split *p)
 }
 
 /* The staged commit keeps the conditions of the steps that it leaves out. */
-static void split_init(struct split *p, const struct changes *ch)
+static void split_init(struct split *p, const struct changes *ch, struct client *c)
 {
     step_list_init(&p->steps);
     step_list_init(&p->rollback);
@@ -344,7 +349,12 @@ static void split_init(struct split *p, const struct changes *ch)
         if (step_lease(s))
             step_list_add_removal(&p->steps, s, false);
     }
-    split_rollback(ch, p);
+    for (p->expiring_bytes_max = EXPIRING_BYTES_MAX; p->expiring_bytes_max; p->expiring_bytes_max /= 2) {
+        split_rollback(ch, false, p);
+        if (!buf_len(&p->expiring) || !staged_commit_is_too_large(c, ch->directory, buf_slice(&p->expiring)))
+            break;
+    }
+    split_rollback(ch, !ch->is_dry_run, p);
 }
 
 /* Skips the steps whose files have changed again. */
@@ -385,7 +395,7 @@ static enum status commit_staged(struct changes *ch, struct client *c, int64_t *
     CLEANUP(split_fini) struct split p = {0};
     struct staged_commit s = {ch->directory, &ch->head, &p.steps, &p.rollback, ch->confirm_seconds, ch->is_dry_run, ch->is_rollback, {0}};
 
-    split_init(&p, ch);
+    split_init(&p, ch, c);
     s.expiring = buf_slice(&p.expiring);
     ch->was_staged = true;
     if (ch->extra && !ch->extra->old_rev && rpc_revoke_lease(c, ch->extra->lease, NULL) == ST_OK)

@@ -362,6 +362,16 @@ def test_a_staged_rollback_names_the_files_that_it_cannot_hold(raftd, tmp_path, 
         assert files(node) == {"limit": ("1", 0), "small": ("up", LIVE)}
 
 
+def test_expiring_files_beyond_a_low_request_limit_do_not_fail_the_publication(timed, clock, tmp_path):
+    publish_to(timed, tmp_path, {"limit": "1"})
+    for name in BULK:
+        register(timed, name, LIVE, BULK[name])
+    register(timed, "small", LIVE)
+    assert "/app/bulk3 would not return" in publish_to(timed, tmp_path, {"limit": "2"}, "--confirm=1m").stderr
+    pass_deadline(timed, clock)
+    assert files(timed) == {"limit": ("1", 0), "small": ("up", LIVE)}
+
+
 def test_a_file_that_a_staged_rollback_cannot_hold_does_not_fail_the_rest(raftd, tmp_path, clock):
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"], clock=clock) as node:
         publish_to(node, tmp_path, {"limit": "1", "bulk0": "x" * 1_300_000})
