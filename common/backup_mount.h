@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The environment variable by which raftfs tells raftctl and raftd that their member only shows a backup (fsd/backup_store.h). raftctl
+ * raftfs sets this environment variable for the raftctl and the raftd behind the mount of a backup (fsd/backup_store.h). raftctl
  * then restores no users, and raftd changes no key by itself: no lease expires, no rollback runs, and nothing is compacted.
  */
 #ifndef COMMON_BACKUP_MOUNT_H

@@ -24,7 +24,7 @@ struct user_spec {
     const char *group;    /* not NULL: the rights are those of the role "group:GROUP:r:PREFIX" or "group:GROUP:rw:PREFIX" */
 };
 
-/* A full store accepts no key that denies a name, but it accepts roles. An empty role then stands in for that key. Safe to repeat. */
+/* A full store accepts no key that denies a name, but it accepts roles. An empty role then replaces that key. Safe to repeat. */
 enum status user_defer_denial(struct client *c, const char *name, struct error *ret_error) MUST_CHECK;
 /* Replaces those roles by the keys, which a rotation of the CA frees. Safe to repeat. */
 enum status users_finish_denials(struct client *c, struct error *ret_error) MUST_CHECK;
