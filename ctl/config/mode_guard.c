@@ -16,7 +16,7 @@ struct mode_guard {
     const struct tree *tree;
     const struct chmod_rules *rules;
     struct arena arena;
-    struct buf removed_secrets; /* the sorted digests of the private files that the publication removes */
+    struct buf removed_private, removed_public; /* the sorted digests of the files that the publication removes */
     size_t opened_count;
     struct summary_line opened; /* the first one; its old mode is 0 if it is new */
 };
@@ -95,33 +95,44 @@ static int compare_digests(const void *a, const void *b)
     return memcmp(a, b, DIGEST_SHA256_BYTES);
 }
 
-static void list_removed_secrets(struct mode_guard *g, const struct summary *changes)
+static void sort_digests(struct buf *list)
 {
-    struct buf *list = &g->removed_secrets;
-
-    for (const struct summary_line *line = changes->list; line < changes->list + changes->count; line++) {
-        const Mvccpb__KeyValue *kv =
-            S_ISREG(line->old_mode) && !S_ISREG(line->new_mode) ? key_set_find(&g->current->keys, line->key) : NULL;
-        uint8_t digest[DIGEST_SHA256_BYTES];
-
-        if (!kv || !value_size_of(kv) || !is_stored_privately(g, line->key))
-            continue;
-        digest_sha256(value_of(kv), digest);
-        buf_append(list, value_is_digest(kv) ? kv->value.data : digest, sizeof digest);
-    }
     if (buf_len(list))
         qsort(list->data, buf_len(list) / DIGEST_SHA256_BYTES, DIGEST_SHA256_BYTES, compare_digests);
 }
 
+static bool has_digest(const struct buf *list, const uint8_t digest[DIGEST_SHA256_BYTES])
+{
+    return buf_len(list) && bsearch(digest, list->data, buf_len(list) / DIGEST_SHA256_BYTES, DIGEST_SHA256_BYTES, compare_digests);
+}
+
+static void list_removed_files(struct mode_guard *g, const struct summary *changes)
+{
+    for (const struct summary_line *line = changes->list; line < changes->list + changes->count; line++) {
+        const Mvccpb__KeyValue *kv =
+            S_ISREG(line->old_mode) && !S_ISREG(line->new_mode) ? key_set_find(&g->current->keys, line->key) : NULL;
+        uint8_t digest[DIGEST_SHA256_BYTES];
+        struct buf *list;
+
+        if (!kv || !value_size_of(kv))
+            continue;
+        list = is_stored_privately(g, line->key) ? &g->removed_private : &g->removed_public;
+        digest_sha256(value_of(kv), digest);
+        buf_append(list, value_is_digest(kv) ? kv->value.data : digest, sizeof digest);
+    }
+    sort_digests(&g->removed_private);
+    sort_digests(&g->removed_public);
+}
+
+/* Contents that a public file had too are no secret. */
 static bool is_moved_secret(const struct mode_guard *g, const struct entry *e)
 {
-    const struct buf *list = &g->removed_secrets;
     uint8_t digest[DIGEST_SHA256_BYTES];
 
-    if (!buf_len(list))
+    if (!buf_len(&g->removed_private))
         return false;
     digest_sha256(entry_value(e), digest);
-    return bsearch(digest, list->data, buf_len(list) / sizeof digest, sizeof digest, compare_digests) != NULL;
+    return has_digest(&g->removed_private, digest) && !has_digest(&g->removed_public, digest);
 }
 
 /* ---- opening ---- */
@@ -166,7 +177,8 @@ static bool replaces_private_directory(struct mode_guard *g, struct slice key)
 
 /*
  * A secret can change its type or its name in the publication that forgets --chmod. So a file that others can reach also counts if it takes
- * the place of a private entry, if it has the contents of a private file that is removed, or if all files were private and nothing is any longer.
+ * the place of a private entry, if it has the contents of a private file that is removed, or if all files were private and nothing is any
+ * longer.
  */
 static void add_replacements(struct mode_guard *g)
 {
@@ -203,7 +215,7 @@ static enum status check_opening(struct mode_guard *g, const struct summary *cha
 
     add_changed_modes(g, changes);
     if (listing_has_files(g->current) && has_addition(changes)) {
-        list_removed_secrets(g, changes);
+        list_removed_files(g, changes);
         add_replacements(g);
     }
     if (!g->opened_count)
@@ -266,7 +278,8 @@ enum status mode_guard_check(const struct listing *current, const struct tree *t
     st = check_opening(&g, changes, ret_error);
     if (st == ST_OK)
         st = check_closing(&g, ret_error);
-    buf_fini(&g.removed_secrets);
+    buf_fini(&g.removed_private);
+    buf_fini(&g.removed_public);
     arena_fini(&g.arena);
     return st;
 }
