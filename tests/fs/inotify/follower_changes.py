@@ -148,5 +148,5 @@ class Changes:
         shutil.rmtree(source, ignore_errors=True)
         shutil.copytree(os.path.join(mounted, *top), source, symlinks=True)
         edits = [self.in_directory(source, tree_of_directory(source)) for _ in range(self._rng.randint(1, 4))]
-        raftctl.run(node, "publish", source, prefix.decode() + "/".join(top), "--max-delete=100%")
+        raftctl.run(node, "publish", source, prefix.decode() + "/".join(top), "--max-delete=100%", "--chmod=o+rX")
         return f"publish {'/'.join(top)}: {edits}"
