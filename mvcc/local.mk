@@ -54,9 +54,12 @@ libmvcc_a_SOURCES = \
 	mvcc/store_dir.c mvcc/store_dir.h \
 	mvcc/transfer.c mvcc/transfer.h
 
+EXTRA_DIST += tests/released/make-samples tests/released/segments.tar.gz
+
 if HAVE_CMOCKA
 mvcc_fixture_sources = tests/unit/mvcc_fixture.c tests/unit/mvcc_fixture.h tests/unit/mvcc_model.c tests/unit/mvcc_model.h \
 	tests/unit/check.h
+mvcc_sample_sources = tests/unit/mvcc_samples.c tests/unit/mvcc_samples.h tests/unit/old_segments.h $(mvcc_fixture_sources)
 check_PROGRAMS += test_mvcc test_mvcc_damage
 TESTS += test_mvcc test_mvcc_damage
 test_mvcc_SOURCES = tests/unit/test_mvcc.c $(mvcc_fixture_sources)
@@ -68,6 +71,11 @@ check_PROGRAMS += test_segment_files
 TESTS += test_segment_files
 test_segment_files_SOURCES = tests/unit/mvcc/test_segment_files.c $(mvcc_fixture_sources)
 test_segment_files_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_old_segments
+TESTS += test_old_segments
+test_old_segments_SOURCES = tests/unit/mvcc/test_old_segments.c $(mvcc_sample_sources)
+test_old_segments_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_prefetch
 TESTS += test_prefetch

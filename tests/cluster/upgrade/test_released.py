@@ -7,7 +7,6 @@ import json
 import pathlib
 import re
 import subprocess
-import tarfile
 
 import h2c
 import kv
@@ -15,6 +14,7 @@ import pytest
 import releases
 import servers
 from h2c import field
+from storage.samples import unpack
 from waiting import wait_until
 
 ARCHIVES = [
@@ -33,21 +33,6 @@ def run(*words):
     done = subprocess.run(words, capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False)
     assert done.returncode == 0, done
     return done.stdout
-
-
-def unpack(archive, raftd, directory):
-    """Returns the archive's members with their original configuration, not yet started."""
-    with tarfile.open(archive) as tar:
-        tar.extraction_filter = lambda member, _: member  # preserves the mode, because raftd rejects a directory that others can access
-        tar.extractall(directory)
-    names = sorted(path.name for path in directory.glob("n[0-9]"))
-    nodes = []
-    for i, name in enumerate(names):
-        nodes.append(servers.Node(raftd, directory, name, token=releases.TOKEN, peer_port=servers.take_port(releases.FIRST_PEER_PORT + i)))
-        (directory / name).rename(nodes[-1].data_dir)
-    for node in nodes:
-        node.initial_cluster = ",".join(f"{other.name}={other.peer_url}" for other in nodes)
-    return nodes
 
 
 def descriptions_of(archive):
