@@ -33,7 +33,7 @@
 #define ANSWER_MOVE_BYTES (2u * 1024u * 1024u)      /* of one that outgrows its memory, copied in one turn of the loop: a millisecond */
 #define LONG_TXNS_MAX 16u                             /* that only read and take several turns, at a time; others wait for theirs */
 
-/* Of the first release, for as long as members run it. Never changed. */
+/* For log entries of cluster version 0. Never changed. */
 #define OLD_TXN_OPS_MAX 128u
 #define OLD_TXN_DEPTH_MAX 8u
 #define OLD_TXN_PARTS_MAX 4096u
@@ -137,8 +137,6 @@
 #define PEER_FRAME_BYTES_MAX (16u * 1024u * 1024u)    /* a larger frame ends the connection */
 #define PEER_GREETING_BYTES_MAX 4096u                 /* the same of whoever has not greeted yet */
 #define PEER_STRANGERS_MAX MEMBERS_MAX                /* members that this one does not know yet: others are refused, and dial again */
-#define PEER_STRANGERS_MAX_0_2 30u                    /* the limit below cluster version 5, which has no replicas */
-#define PEER_MET_MAX_0_2 64u                          /* releases before 0.3 reject a member/met file with more rows */
 #define PEER_MET_MAX 320u                             /* incarnations that are remembered: then those of strangers go */
 #define PEER_GUESTS_MAX 64u                           /* accepted connections, beyond one for each peer: the oldest that has not greeted makes room */
 #define PEER_QUEUE_BYTES_MAX (64u * 1024u * 1024u)    /* unsent to one peer: above it messages are dropped */

@@ -207,8 +207,6 @@ struct raft {
     } offerable;                 /* leader: the newest run of forwarded entries that may be offered */
     bool wants_offers;
     raft_index mute_until;       /* leader: what is to be stored before anybody hears of its term (raft/leader.c) */
-    struct raft_entry **kept;    /* proposals that came too late for it: for the next leader */
-    size_t kept_count, kept_cap, kept_bytes;
     struct {
         raft_id from;
         raft_index index;
@@ -233,7 +231,6 @@ struct raft {
     struct raft_entry **forward; /* proposals for the leader */
     size_t forward_count, forward_cap;
     uint64_t forward_life, forward_messages; /* see RAFT_MSG_PROPOSE */
-    bool proposes_anew;
     struct raft_read_state *read_states;
     size_t read_state_count, read_state_cap;
     struct raft_hard_state emitted;
@@ -335,10 +332,6 @@ void raft_answer_heartbeat(struct raft *r, raft_id to, uint64_t context);
 void raft_on_timeout_now(struct raft *r, const struct raft_message *m);
 /* It says whether it could lead. */
 void raft_note_fitness(struct raft *r, struct progress *p, const struct raft_message *m);
-/* They came while leadership goes: for whoever has it next. ST_TOO_MANY_REQUESTS. */
-enum status raft_keep_proposals(struct raft *r, struct raft_entry *const *entries, size_t count);
-/* Is it known who leads now? There they go. */
-void raft_place_kept_proposals(struct raft *r);
 
 /* pull.c */
 /* Our pre-vote was refused by one with a newer log. */

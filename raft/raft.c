@@ -74,11 +74,8 @@ void raft_free(struct raft *r)
     raft_log_fini(&r->log);
     for (size_t i = 0; i < r->forward_count; i++)
         raft_entry_unref(r->forward[i]);
-    for (size_t i = 0; i < r->kept_count; i++)
-        raft_entry_unref(r->kept[i]);
     for (unsigned i = 0; i < RAFT_MEMBERS_MAX; i++)
         free(r->progress[i].inflight);
-    free(r->kept);
     free(r->forward);
     free(r->reads);
     free(r->read_states);
@@ -150,17 +147,14 @@ static void on_leader_message(struct raft *r, const struct raft_message *m)
 /*
  * Proposals of a follower. Only for a leader: passing them on again could go round for ever. Only for the leader of the
  * term they were sent in, and each count once: a message that the network repeats, even to a later leader, is never
- * appended twice. One that comes when we are about to lead no more, or just do not, is kept for who leads next, unless its sender
- * looks after it itself.
+ * appended twice. The sender retries one that comes too late.
  */
 static enum status on_propose(struct raft *r, const struct raft_message *m)
 {
     bool leads = r->role == RAFT_LEADER && (m->term == r->term || PLANTED(proposals_of_any_term));
     int slot = raft_slot(r, m->from);
 
-    if (!leads && (!r->led || m->term != r->led))
-        return ST_NO_LEADER;
-    if (m->transfer && (!leads || r->transferee))
+    if (!leads || r->transferee)
         return ST_NO_LEADER;
     if (m->entry_count && !m->entries)
         return ST_BAD_ARGUMENT;
@@ -171,8 +165,6 @@ static enum status on_propose(struct raft *r, const struct raft_message *m)
         return ST_OK; /* removed: its proposals are none of ours */
     if (!raft_progress_take_proposal(&r->progress[slot], m->hint_index, m->context))
         return ST_OK;
-    if (!leads || r->transferee)
-        return raft_keep_proposals(r, m->entries, m->entry_count);
     RETURN_IF_ERROR(raft_append_proposals(r, m->entries, m->entry_count));
     raft_note_forwarded(r, m->entries, m->entry_count);
     return ST_OK;
@@ -337,11 +329,6 @@ enum status raft_propose(struct raft *r, struct raft_entry *const *entries, size
     for (size_t i = 0; i < count; i++)
         r->forward[r->forward_count++] = raft_entry_ref(entries[i]);
     return ST_OK;
-}
-
-void raft_set_proposes_anew(struct raft *r, bool does)
-{
-    r->proposes_anew = does;
 }
 
 enum status raft_read_index(struct raft *r, uint64_t context)

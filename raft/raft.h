@@ -143,7 +143,7 @@ void raft_free(struct raft *r);
 enum raft_message_type {
     RAFT_MSG_PROPOSE = 2,              /* follower -> leader of that term: entries (their term and index 0); context counts the
                                         * sender's proposals, hint_index tells its lives apart: taken once, or not at all; transfer:
-                                        * it proposes anew what is lost, so that only this leader may append them */
+                                        * always set, or a leader of release 0.11.0 passes them on to its successor */
     RAFT_MSG_APPEND = 3,               /* leader -> follower: entries after (index, log_term), commit */
     RAFT_MSG_APPEND_RESPONSE = 4,      /* index: last entry held; reject: hint_index, hint_term */
     RAFT_MSG_VOTE = 5,                 /* index, log_term: the candidate's last entry; transfer flag */
@@ -228,15 +228,10 @@ void raft_campaign(struct raft *r);
  * references if it answers ST_OK. ST_NO_LEADER: nobody to give them to (also during a transfer);
  * ST_TOO_MANY_REQUESTS: uncommitted_bytes_max. A change of the configuration (raft/conf_change.h) comes alone, and on a
  * leader: ST_CONF_PENDING, or what raft_conf_changed or judge_conf_fn say of it. ST_OK promises nothing: a proposal may be lost, the owner
- * waits for it to come back committed, with a deadline.
+ * waits for it to come back committed, with a deadline. No leader passes a proposal on. So one that is not committed in its term never is,
+ * and a member's proposals of one term are appended in their order.
  */
 enum status raft_propose(struct raft *r, struct raft_entry *const *entries, size_t count) MUST_CHECK;
-/*
- * Who finds that its proposals are lost proposes them anew: no leader passes them on to the next one. So those of a term that were not
- * committed in it never are; and of those that a member makes in one, the ones that are appended are so in the order in which they were made.
- * From the next proposal on; off at first.
- */
-void raft_set_proposes_anew(struct raft *r, bool does);
 
 /*
  * Ask for a linearizable read point. `context` comes back in ready.reads with the index to wait for; it must be

@@ -22,7 +22,7 @@ static void fill_forward(struct raft *r)
                r->forward[to - 1]->type == RAFT_ENTRY_NORMAL && r->forward[to]->type == RAFT_ENTRY_NORMAL);
         m->context = ++r->forward_messages;
         m->hint_index = r->forward_life;
-        m->transfer = r->proposes_anew;
+        m->transfer = true; /* see RAFT_MSG_PROPOSE */
         m->entries = r->forward + from;
         m->entry_count = to - from;
     }
@@ -98,7 +98,6 @@ bool raft_ready(struct raft *r, struct raft_ready *ret_ready)
     struct raft_ready rd = {0};
 
     INVARIANT(!r->in_ready);
-    raft_place_kept_proposals(r);
     raft_maybe_leave_joint(r);
     raft_begin_read_round(r);
     raft_fill_appends(r);

@@ -1,10 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Giving leadership away (thesis 3.10), and what becomes of proposals that are on their way to a leader that goes. It appended none
- * of those, and knows each by its sender's count; so it can pass them on to the next leader, or append them if it stays, and each
- * still counts once. Else their clients would wait for their deadline each time a leader is stopped. But for those whose sender proposes
- * them anew itself (raft_set_proposes_anew).
- */
+/* Giving leadership away (thesis 3.10). */
 #include "common/mem.h"
 #include "common/planted.h"
 #include "raft/internal.h"
@@ -63,34 +58,4 @@ void raft_note_fitness(struct raft *r, struct progress *p, const struct raft_mes
         return;
     raft_trace(r, "%llx aborted the leadership transfer to %llx", (unsigned long long)r->options.id, (unsigned long long)m->from);
     r->transferee = 0;
-}
-
-enum status raft_keep_proposals(struct raft *r, struct raft_entry *const *entries, size_t count)
-{
-    size_t bytes = r->kept_bytes;
-
-    for (size_t i = 0; i < count; i++)
-        bytes += raft_entry_bytes(entries[i]);
-    if (bytes > r->options.uncommitted_bytes_max && !PLANTED(kept_unbounded))
-        return ST_TOO_MANY_REQUESTS;
-    r->kept = mem_grow(r->kept, &r->kept_cap, r->kept_count + count, sizeof *r->kept);
-    for (size_t i = 0; i < count; i++)
-        r->kept[r->kept_count++] = raft_entry_ref(entries[i]);
-    r->kept_bytes = bytes;
-    return ST_OK;
-}
-
-void raft_place_kept_proposals(struct raft *r)
-{
-    bool leads = r->role == RAFT_LEADER && !r->transferee, knows = r->role != RAFT_LEADER && r->leader;
-
-    if (!r->kept_count || (!leads && !knows))
-        return;
-    for (size_t i = 0; i < r->kept_count; i++) {
-        /* One that is refused is a lost one, as always. */
-        if (raft_propose(r, &r->kept[i], 1) != ST_OK)
-            raft_trace(r, "%llx dropped a queued proposal", (unsigned long long)r->options.id);
-        raft_entry_unref(r->kept[i]);
-    }
-    r->kept_count = r->kept_bytes = 0;
 }

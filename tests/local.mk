@@ -158,6 +158,7 @@ tests_sim_test_sim_SOURCES = $(generator_sources) \
 	tests/sim/write_errors.c tests/sim/write_errors.h \
 	tests/unit/memory_disk.c tests/unit/memory_disk.h \
 	tests/unit/unsynced.c tests/unit/unsynced.h
+tests_sim_test_sim_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=version_is_supported
 tests_sim_test_sim_LDADD = libctl.a $(raftd_libs)
 
 # Many more seeds than in a check, and past those that fail: each is told with the command that repeats it.

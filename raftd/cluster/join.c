@@ -181,13 +181,8 @@ static enum status ask_one(const char *text, struct tls_context *tls, int64_t an
     struct url url;
     enum status st = url_parse(text, &url, &error);
 
-    /* A cluster that is at a level wants to hear it; one with programs that know none does not understand that. */
     if (st == ST_OK)
-        st = peer_ask(&url, tls, 0, answer_ns, &in, &payload, &error);
-    if (st == ST_OK && frame_kind(payload) == FRAME_REFUSAL) {
-        buf_clear(&in);
         st = peer_ask(&url, tls, LEVEL_NOW, answer_ns, &in, &payload, &error);
-    }
     if (st == ST_OK)
         st = read_answer(payload, ret_heard, &error);
     if (st != ST_OK)

@@ -83,8 +83,9 @@ static void propose(struct publisher *p)
 }
 
 /*
- * A joining member may receive from the leader before it can send to it, and then loses its proposal. The node does not retry that one
- * (lost_writes.c), and its timeout takes seconds. A duplicate is harmless, so one is sent if a leader has been known for a whole period.
+ * A joining member may receive from the leader before it can send to it, and then loses its proposal. The node does not retry one
+ * that a snapshot may contain (lost_writes.c), and its timeout takes seconds. A duplicate is harmless, so one is sent if a leader has
+ * been known for a whole period.
  */
 static void on_time(void *arg)
 {

@@ -99,10 +99,7 @@ static bool is_dear(void *arg, uint64_t id)
 
 static void remember(struct roster *r, uint64_t member_id, uint64_t incarnation)
 {
-    /* The file may grow only when the data directory is closed to older releases. */
-    unsigned rows_max = r->options.founders->level >= LEVEL_0_3 ? PEER_MET_MAX : PEER_MET_MAX_0_2;
-
-    met_add(&r->met, rows_max, member_id, incarnation, is_dear, r);
+    met_add(&r->met, member_id, incarnation, is_dear, r);
     save(r);
 }
 

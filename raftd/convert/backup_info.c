@@ -43,7 +43,7 @@ static enum status read_end(const char *path, struct slice frame, struct backup_
     c->state = slice_behind(buf_slice(&c->end), BACKUP_END_BYTES);
     if (members_decode(&c->members, c->state) != ST_OK)
         return error_set(ret_error, ST_CORRUPT, "%s: the backup's member list is corrupt; use another backup", path);
-    if (c->members.level > LEVEL_NOW)
+    if (!version_is_supported(c->members.level))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "%s: the backup has cluster version %u, but this raftctl supports up to %u; use a newer raftctl", path,
                          c->members.level, LEVEL_NOW);

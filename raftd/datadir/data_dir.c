@@ -92,7 +92,7 @@ void data_dir_encode_identity(const struct data_dir *d, unsigned level, struct b
     put_bytes(p, IDENTITY_MAGIC, 8);
     put_le64(put_le64(put_le64(p + 16, d->cluster_id), d->member_id), d->incarnation);
     put_bytes(p + IDENTITY_HEADER_BYTES, state.data, buf_len(&state));
-    put_le32(put_le32(p + 8, level ? IDENTITY_FORMAT : IDENTITY_FORMAT_WITHOUT_LEVEL), crc32c(0, p + 16, len - 16));
+    put_le32(put_le32(p + 8, IDENTITY_FORMAT), crc32c(0, p + 16, len - 16));
     buf_commit(out, len);
     buf_fini(&state);
     members_fini(&initial);
@@ -143,7 +143,7 @@ static enum status identity_parse(struct data_dir *d, const uint8_t *data, size_
         d->incarnation = get_le64(data + 32);
     if (members_decode(&d->initial, slice_of(data + header, len - header)) != ST_OK)
         return error_set(ret_error, ST_CORRUPT, "member/identity: corrupt: cannot decode the member list");
-    return d->initial.level > LEVEL_NOW ? refuse_newer(ret_error) : ST_OK;
+    return version_is_supported(d->initial.level) ? ST_OK : refuse_newer(ret_error);
 }
 
 /* ST_NOT_FOUND if there is none. */
@@ -178,7 +178,7 @@ enum status data_dir_begin(struct data_dir *d, uint64_t cluster_id, uint64_t mem
     for (unsigned i = 0; st == ST_OK && i < initial->count; i++)
         st = members_add(&d->initial, initial->list[i].id, initial->list[i].name, initial->list[i].peer_urls,
                          initial->list[i].peer_url_count);
-    d->initial.level = initial->level;
+    d->initial.level = initial->level > LEVEL_MIN ? initial->level : LEVEL_MIN;
     d->voters = (struct voters){.count = d->initial.conf.voter_count};
     return st == ST_OK ? identity_write(d, ret_error) :
                          error_set(ret_error, st, "member/identity: invalid initial member list; check --initial-cluster");
@@ -229,7 +229,7 @@ static enum status identity_find(struct data_dir *d, struct error *ret_error)
     if (d->is_new && faccessat(d->member_fd, "snap/db", F_OK, 0) == 0)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "%s: the directory contains etcd data, which raftd cannot open; use another --data-dir, and see "
-                         "doc/guide/migrating.md to copy the keys",
+                         "doc/etcd/migrating.md to copy the keys",
                          d->path);
     return d->is_new ? judge_new(d, ret_error) : ST_OK;
 }
@@ -239,10 +239,9 @@ static enum status identity_open(struct data_dir *d, uint64_t random_seed, struc
     struct rng rng = {.state = random_seed};
     enum status st = identity_find(d, ret_error);
 
-    if (st != ST_OK || d->incarnation)
-        return st;
-    d->incarnation = rng_next(&rng) | 1;
-    return d->is_new ? ST_OK : identity_write(d, ret_error);
+    if (st == ST_OK && !d->incarnation)
+        d->incarnation = rng_next(&rng) | 1; /* data_dir_begin or mark_version stores it */
+    return st;
 }
 
 /* Its name must outlive a power cut, as all that will stand in it. */
@@ -375,14 +374,25 @@ enum status data_dir_open_to_restore(struct data_dir *d, const char *path, uint6
     return st;
 }
 
+/* Locks older releases out, before anything is written that they cannot read. */
+static enum status mark_version(struct data_dir *d, struct error *ret_error)
+{
+    if (d->initial.level >= LEVEL_MIN)
+        return ST_OK;
+    d->initial.level = LEVEL_MIN;
+    return d->is_new ? ST_OK : identity_write(d, ret_error);
+}
+
 enum status data_dir_open(struct data_dir *d, const char *path, uint64_t random_seed, struct error *ret_error)
 {
     enum status st = data_dir_open_to_restore(d, path, random_seed, ret_error);
 
-    if (st != ST_OK || !d->is_half_restored)
+    if (st != ST_OK)
         return st;
-    data_dir_close(d);
-    return refuse_half_restored(d, ret_error);
+    st = d->is_half_restored ? refuse_half_restored(d, ret_error) : mark_version(d, ret_error);
+    if (st != ST_OK)
+        data_dir_close(d);
+    return st;
 }
 
 /* A file that says something by being there. The text is for people: where there is no room for it, the mark counts all the same. */

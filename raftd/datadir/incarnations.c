@@ -21,11 +21,11 @@ uint64_t met_find(const struct met *m, uint64_t id)
     return 0;
 }
 
-void met_add(struct met *m, unsigned rows_max, uint64_t id, uint64_t incarnation, bool (*is_dear_fn)(void *arg, uint64_t id), void *arg)
+void met_add(struct met *m, uint64_t id, uint64_t incarnation, bool (*is_dear_fn)(void *arg, uint64_t id), void *arg)
 {
     unsigned at = 0;
 
-    if (m->count >= rows_max) {
+    if (m->count >= PEER_MET_MAX) {
         while (at < m->count - 1 && is_dear_fn(arg, m->rows[at].id))
             at++;
         m->count--;

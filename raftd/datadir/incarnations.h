@@ -25,7 +25,7 @@ struct met {
 /* 0: never met. */
 uint64_t met_find(const struct met *m, uint64_t id);
 /* It was not met before. If there is no room, the oldest that is_dear_fn does not hold dear goes. */
-void met_add(struct met *m, unsigned rows_max, uint64_t id, uint64_t incarnation, bool (*is_dear_fn)(void *arg, uint64_t id), void *arg);
+void met_add(struct met *m, uint64_t id, uint64_t incarnation, bool (*is_dear_fn)(void *arg, uint64_t id), void *arg);
 
 /* From and into the directory of that descriptor. A file that is not there is empty. */
 enum status met_load(struct met *m, int dir_fd, struct error *ret_error) MUST_CHECK;

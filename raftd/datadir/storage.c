@@ -289,8 +289,8 @@ enum status storage_open_node(struct storage *s, struct node_options *o, struct 
 }
 
 /*
- * A leader below cluster version 6 would not resend entries within its term. A former replica looks like one again while it replays its
- * log, but only up to the entry that forced the new cluster, which the voter count records.
+ * A former replica looks like one again while it replays its log, but only up to the entry that forced the new cluster, which the voter
+ * count records.
  */
 void storage_note_role(struct storage *s, const struct node *node)
 {
@@ -308,7 +308,7 @@ void storage_note_role(struct storage *s, const struct node *node)
         ignored = data_dir_set_reverted(s->dir, false, &error);
         (void)ignored; /* the next call tries again */
     }
-    if (s->dir->is_replica || !node_is_replica(node) || node_members(node)->level < LEVEL_0_4 || PLANTED(replica_role_forgotten))
+    if (s->dir->is_replica || !node_is_replica(node) || PLANTED(replica_role_forgotten))
         return;
     ignored = st.applied >= s->dir->voters.index && !s->alone ? data_dir_set_replica(s->dir, true, &error) : ST_OK;
     (void)ignored; /* without the file, a repair only costs an election */

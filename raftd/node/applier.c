@@ -136,10 +136,8 @@ static void act_on_result(struct node *n, const struct command *c, const struct 
 {
     if (r->published)
         version_upgrade_on_published(n, r->published, r->published_old_hold);
-    if (r->is_version_raised) {
-        n->options.limits.level = n->state.members.level;
+    if (r->is_version_raised)
         node_report_event(n, &(struct node_event){.kind = NODE_LEVEL_RAISED, .level = n->state.members.level});
-    }
     if (r->is_compacted)
         compaction_on_applied(n);
     if (r->is_compacted && r->compacted_hash.rev)

@@ -16,6 +16,7 @@ enum node_event_kind {
     NODE_ROLE_CHANGED,   /* status: the role, leader or term changed */
     NODE_LEADER_STUCK,   /* index: this leader steps down, because that entry reaches no quorum */
     NODE_LEVEL_RAISED,   /* level: the new cluster version */
+    NODE_LEVEL_BLOCKED,  /* member: it is too old, and writes wait until it is upgraded or removed */
     NODE_LEVEL_HELD,     /* an operator holds the cluster version; repeated after a restart */
     NODE_LEVEL_RELEASED, /* the hold was released */
     /* An administrative command was applied: act, member (its target), principal, asked (the member that proposed it), index. */

@@ -79,10 +79,8 @@ bool node_is_undersized(const struct node *n);
 bool node_tell_voters(const struct node *n, raft_index index, const struct raft_conf *conf) MUST_CHECK;
 /* Has the owner close the data directory to programs below `level`. Returns false until that is durable. */
 bool version_is_persisted(const struct node *n, unsigned level) MUST_CHECK;
-/* Returns whether no member is known to prevent that cluster version. A new cluster reaches it within moments. */
-bool version_is_upcoming(const struct node *n, unsigned level);
-/* Calls state_decode, and updates the limits that depend on the cluster version. */
-enum status node_decode_state(struct node *n, struct slice metadata) MUST_CHECK;
+/* Returns whether the cluster has reached LEVEL_MIN, as far as this member has applied the log. */
+bool version_allows_writes(const struct node *n);
 /* Runs a job on the storage thread, after all earlier ones. */
 void node_job_start(struct node *n, struct node_job *job);
 /* Frees the remaining jobs, after that thread has stopped. */

@@ -70,6 +70,7 @@ enum status node_new(const struct node_options *options, struct node **ret_node,
     n->rng.state = options->random_seed;
     n->now_ns = options->now_ns;
     n->level_min = options->level_min;
+    n->options.limits.level = LEVEL_MIN; /* requests wait for it */
     n->next_tick_ns = options->now_ns + options->tick_ns;
     n->lease_clock = (struct lease_clock){.gap_ns = LEASE_CLOCK_GAP_TICKS * options->tick_ns, .value_ns = options->now_ns};
     scheduler_init(&n->scheduler, options->work_fn, options->arg);
@@ -432,7 +433,7 @@ struct mvcc_prefetch *node_prefetch_entries(struct node *n, struct raft_entry *c
 struct mvcc_prefetch *node_prefetch_proposal(struct node *n, const struct proposal *p, bool only_spans)
 {
     struct kv_prefetch f = {.store = n->state.store,
-                            .for_change = apply_checks_proposal(n, command_row_of(p->kind)),
+                            .for_change = apply_checks_proposal(n),
                             .for_response = true,
                             .only_spans = only_spans};
 

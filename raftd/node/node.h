@@ -136,7 +136,7 @@ struct node_options {
     int64_t scrub_ns;                /* --scrub-time: between two times that all records are read from the disk; 0: never */
     bool strict_reconfig_check;      /* no change of the members that could cost the quorum: connected_fn */
     unsigned learners_max;           /* --max-learners */
-    unsigned level;                  /* LEVEL_NOW (cluster_version.h); tests use less to act as older programs */
+    unsigned level;                  /* LEVEL_NOW (cluster_version.h); tests use more to pretend a later release */
     unsigned level_min;              /* programs below it are locked out of the data directory (level_fn) */
     bool is_tiebreaker;              /* --tiebreaker: lead only while no ordinary voter can */
     bool holds_level;                /* --hold-cluster-version: advertise no version above the cluster's */

@@ -186,14 +186,10 @@ int64_t peers_tick_ns(const struct peers *p)
 
 bool peer_tick(struct peer *peer)
 {
-    bool answers_pings = peer->sends_receipts || takes_urgent_messages(peer);
-
-    if (!answers_pings && peer->flow.confirmed < peer->flow.queued)
-        outflow_on_confirmed(&peer->flow, peer->flow.queued - link_unacknowledged_bytes(&peer->link));
     outflow_tick(&peer->flow);
-    if (answers_pings && outflow_needs_ping(&peer->flow))
+    if (outflow_needs_ping(&peer->flow))
         peer_ping(peer);
-    return !answers_pings || !outflow_is_dead(&peer->flow);
+    return !outflow_is_dead(&peer->flow);
 }
 
 bool guest_tick(struct guest *guest)

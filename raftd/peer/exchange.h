@@ -32,7 +32,6 @@ struct peer {
     struct link_socket link;
     bool greeted; /* the other side has answered our greeting: it takes messages */
     int64_t dialled_ns, greeted_ns;
-    bool other_greeting;     /* it refused the one that we thought it understands */
     bool told_down;          /* logged, until it is up again */
     struct loop_timer timer; /* the next attempt, or the end of this one */
     int64_t redial_ns;

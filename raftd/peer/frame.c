@@ -37,8 +37,7 @@ static void frame_close(struct buf *out, size_t len)
 
 void frame_append_greeting(struct buf *out, const struct greeting *g)
 {
-    bool tells_level = g->version != PEER_PROTOCOL_OLD;
-    size_t len = GREETING_BYTES + tells_level;
+    size_t len = GREETING_BYTES + 1;
     uint8_t *p;
 
     for (unsigned i = 0; i < g->url_count; i++)
@@ -51,8 +50,7 @@ void frame_append_greeting(struct buf *out, const struct greeting *g)
     p = put_le64(p, g->from);
     p = put_le64(p, g->to);
     p = put_le64(p, g->incarnation);
-    if (tells_level)
-        p = put_u8(p, (uint8_t)g->level);
+    p = put_u8(p, (uint8_t)g->level);
     p = put_u8(p, (uint8_t)g->url_count);
     for (unsigned i = 0; i < g->url_count; i++) {
         size_t url_len = strlen(g->urls[i]);
@@ -64,12 +62,11 @@ void frame_append_greeting(struct buf *out, const struct greeting *g)
 
 void frame_append_question(struct buf *out, unsigned level)
 {
-    size_t len = QUESTION_BYTES + (level > 0);
+    size_t len = QUESTION_BYTES + 1;
     uint8_t *p = frame_open(out, len);
 
-    p = put_le32(put_le32(put_le32(p, FRAME_QUESTION), GREETING_MAGIC), level ? PEER_PROTOCOL_VERSION : PEER_PROTOCOL_OLD);
-    if (level)
-        put_u8(p, (uint8_t)level);
+    p = put_le32(put_le32(put_le32(p, FRAME_QUESTION), GREETING_MAGIC), PEER_PROTOCOL_VERSION);
+    put_u8(p, (uint8_t)level);
     frame_close(out, len);
 }
 
@@ -205,8 +202,7 @@ enum status frame_decode_greeting(struct slice payload, struct greeting *ret_gre
     g.from = read_le64(&r);
     g.to = read_le64(&r);
     g.incarnation = read_le64(&r);
-    if (g.version != PEER_PROTOCOL_OLD)
-        g.level = read_u8(&r);
+    g.level = g.version == PEER_PROTOCOL_OLD ? 0 : read_u8(&r);
     g.url_count = read_u8(&r);
     if (r.bad || !g.from || !g.incarnation || g.url_count > MEMBER_URLS_MAX)
         return ST_CORRUPT;

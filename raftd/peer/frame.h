@@ -30,7 +30,7 @@
 #include "raft/snapshot.h"
 
 #define FRAME_HEADER_BYTES 8
-/* Programs of level 0 speak the older one only, and refuse any other. What may be sent beside it is a matter of the level in force. */
+/* Read only to be refused as too old. 0.11.0 tries it first at cluster version 0 and when it joins, and needs that refusal to go on. */
 #define PEER_PROTOCOL_OLD 3
 #define PEER_PROTOCOL_VERSION 4
 
@@ -61,7 +61,6 @@ struct cluster_answer {
 
 void frame_append_greeting(struct buf *out, const struct greeting *g);
 void frame_append_refusal(struct buf *out, const char *why);
-/* level 0: in the older version. */
 void frame_append_question(struct buf *out, unsigned level);
 void frame_append_cluster(struct buf *out, const struct cluster_answer *answer);
 void frame_append_dismissal(struct buf *out, enum dismissal_reason reason, const char *why);

@@ -119,11 +119,6 @@ int64_t link_handshake_ns(const struct link_socket *s)
     return ns < HANDSHAKE_NS_MAX ? ns : HANDSHAKE_NS_MAX;
 }
 
-uint64_t link_unacknowledged_bytes(const struct link_socket *s)
-{
-    return buf_len(&s->conn.out) + s->conn.sent - conn_taken(&s->conn);
-}
-
 void link_flush_later(struct link_socket *s)
 {
     conn_flush_later(&s->conn);

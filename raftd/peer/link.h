@@ -35,8 +35,6 @@ void link_start(struct link_socket *s, struct loop *l, int fd, struct tls *tls, 
 void link_set_timeout(struct link_socket *s, int64_t dead_ns);
 /* Returns the time that a handshake may spend on the line, by TCP's round-trip time. That grows when bulk data fills a queue. */
 int64_t link_handshake_ns(const struct link_socket *s);
-/* Returns about how many bytes the remote kernel has not acknowledged, including the unsent ones. */
-uint64_t link_unacknowledged_bytes(const struct link_socket *s);
 /* Something was appended to s->conn.out. */
 void link_flush_later(struct link_socket *s);
 /* No callback is called. */

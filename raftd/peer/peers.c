@@ -27,7 +27,7 @@
 #define DIAL_TIMEOUT_NS_MIN (1000 * NS_PER_MS)
 #define LOOKUP_WAIT_NS (250 * NS_PER_MS)           /* then the last known addresses are dialled */
 #define REMOVED_TEXT "the member has been permanently removed from the cluster" /* etcd's */
-#define TOO_OLD_TEXT "the cluster version is too new for this raftd; upgrade the member"
+#define TOO_OLD_TEXT "this raftd is too old for the cluster; upgrade the member"
 
 /* Who joins, or begins again without a store, knows the founders only: all others may be strangers, and any of them the leader. */
 _Static_assert(PEER_STRANGERS_MAX >= MEMBERS_MAX - 1, "a member must be able to accept any leader that is not in its member list yet");
@@ -117,11 +117,6 @@ static void peer_time_out(struct peer *peer, const char *why)
     peer_lose(peer, why, false);
 }
 
-static bool is_understood(const struct greeting *g)
-{
-    return g->version == PEER_PROTOCOL_VERSION || g->version == PEER_PROTOCOL_OLD;
-}
-
 static bool peer_on_frame(void *arg, struct slice payload)
 {
     struct peer *peer = arg;
@@ -140,7 +135,6 @@ static bool peer_on_frame(void *arg, struct slice payload)
             log_error("peer.rejected_by_peer", "a peer rejected this member's connection peer=%" PRIx64 " url=%s why=\"%.*s\"", peer->id,
                       text, (int)why.len, (const char *)why.data);
         peer->redial_ns = REDIAL_MAX_NS;
-        peer->other_greeting = !peer->other_greeting;
         return false;
     }
     if (frame_decode_dismissal(payload, &reason, &words) == ST_OK) {
@@ -152,14 +146,13 @@ static bool peer_on_frame(void *arg, struct slice payload)
         o->dismissed_fn(o->arg, peer->id, reason, text);
         return false;
     }
-    if (frame_decode_greeting(payload, &g) != ST_OK || !is_understood(&g) ||
+    if (frame_decode_greeting(payload, &g) != ST_OK || g.version != PEER_PROTOCOL_VERSION ||
         g.cluster_id != o->cluster_id || g.from != peer->id)
         return false;
-    if (g.level < o->levels_fn(o->arg).in_force) {
+    if (g.level < o->level_fn(o->arg)) {
         if (refusal_is_news(peer->peers, peer->id, true, slice_of_text(TOO_OLD_TEXT)))
             log_error("peer.version_too_old", "a peer's raftd is too old for the cluster version; upgrade it peer=%" PRIx64, peer->id);
         peer->redial_ns = REDIAL_MAX_NS;
-        peer->other_greeting = false;
         return false;
     }
     if (o->judge_fn(o->arg, peer->id, g.incarnation) == PEER_OTHER_INCARNATION) {
@@ -183,10 +176,10 @@ static bool peer_on_frame(void *arg, struct slice payload)
     return true;
 }
 
-static struct greeting greeting_to(const struct peers *p, uint64_t id, bool tells_level)
+static struct greeting greeting_to(const struct peers *p, uint64_t id)
 {
     const struct peers_options *o = &p->options;
-    struct greeting g = {.version = tells_level ? PEER_PROTOCOL_VERSION : PEER_PROTOCOL_OLD,
+    struct greeting g = {.version = PEER_PROTOCOL_VERSION,
                          .level = o->level,
                          .cluster_id = o->cluster_id,
                          .from = o->member_id,
@@ -202,9 +195,7 @@ static struct greeting greeting_to(const struct peers *p, uint64_t id, bool tell
 static void peer_on_open(void *arg)
 {
     struct peer *peer = arg;
-    const struct peers_options *o = &peer->peers->options;
-    bool is_ready = o->levels_fn(o->arg).ready > 0;
-    struct greeting g = greeting_to(peer->peers, peer->id, is_ready != peer->other_greeting);
+    struct greeting g = greeting_to(peer->peers, peer->id);
 
     clones_add_tag(peer->peers, &g);
     frame_append_greeting(&peer->link.conn.out, &g);
@@ -422,9 +413,8 @@ static unsigned count_strangers(const struct peers *p)
 static const char *guest_judge(struct guest *guest, const struct greeting *g)
 {
     const struct peers_options *o = &guest->peers->options;
-    unsigned strangers_max = o->levels_fn(o->arg).allows_replicas ? PEER_STRANGERS_MAX : PEER_STRANGERS_MAX_0_2;
 
-    if (!is_understood(g))
+    if (g->version != PEER_PROTOCOL_VERSION && g->version != PEER_PROTOCOL_OLD) /* the old one is refused for its cluster version */
         return "unsupported peer protocol version; run the same or adjacent raftd releases on all members";
     if (g->cluster_id != o->cluster_id)
         return "cluster ID mismatch: an added member must first start with --initial-cluster-state existing, and the members of a new "
@@ -436,7 +426,7 @@ static const char *guest_judge(struct guest *guest, const struct greeting *g)
     if (g->from == o->member_id)
         return "both sides have the same member ID; two members must not share a data directory or a name";
     /* It dials again, and gets in when one of them goes or is known. */
-    if (!peers_find(guest->peers, g->from) && count_strangers(guest->peers) >= strangers_max)
+    if (!peers_find(guest->peers, g->from) && count_strangers(guest->peers) >= PEER_STRANGERS_MAX)
         return "too many connections from unknown members; retry later";
     return NULL;
 }
@@ -488,7 +478,7 @@ static void meet_stranger(struct peers *p, const struct greeting *g)
 static void guest_welcome(struct guest *guest, const struct greeting *g)
 {
     struct peers *p = guest->peers;
-    struct greeting answer = greeting_to(p, g->from, g->version != PEER_PROTOCOL_OLD);
+    struct greeting answer = greeting_to(p, g->from);
     struct guest *older = guest_find(p, g->from);
 
     if (older) {
@@ -571,7 +561,7 @@ static void guest_judge_member(struct guest *guest, const struct greeting *g)
         /* Not before: one that was removed shall end, whatever its version. */
         if (original)
             guest_check_clone(guest, g, original);
-        else if (g->level < o->levels_fn(o->arg).in_force)
+        else if (g->level < o->level_fn(o->arg))
             guest_refuse(guest, g, TOO_OLD_TEXT);
         else
             guest_welcome(guest, g);
@@ -595,7 +585,7 @@ static void guest_answer_question(struct guest *guest, unsigned level)
     struct buf founders = {0}, members = {0};
     struct cluster_answer answer = {.cluster_id = o->cluster_id};
 
-    if (level < o->levels_fn(o->arg).in_force) {
+    if (level < o->level_fn(o->arg)) {
         frame_append_refusal(&guest->link.conn.out, TOO_OLD_TEXT);
         guest_tell(guest);
         return;

@@ -9,7 +9,7 @@
  * that cannot be sent are dropped: consensus repeats what matters.
  *
  * Urgent messages (flow.h) travel in the other direction of the member's own connection, where no bulk data is queued. So do the
- * receipts by which a dialer sees progress. Both start with the dialer's first ping, which releases up to 0.6.0 neither send nor answer.
+ * receipts by which a dialer sees progress. Both start with the dialer's first ping.
  *
  * A member whose process has ended is told from one that is only slow or cut off: its machine closes both connections, and refuses new
  * ones at each of its addresses. A stopped process, or a network that is broken, refuses nothing.
@@ -36,13 +36,6 @@ enum peer_verdict {
     PEER_OTHER_INCARNATION,
 };
 
-/* raftd/state/members/cluster_version.h */
-struct peer_levels {
-    unsigned in_force; /* programs below it are refused */
-    unsigned ready;    /* as it may be about to be: greetings tell a level, which programs of level 0 do not take */
-    bool allows_replicas; /* so there may be more unknown peers */
-};
-
 struct peers_options {
     struct loop *loop;
     uint64_t cluster_id, member_id, incarnation;
@@ -50,7 +43,7 @@ struct peers_options {
     unsigned url_count;
     struct tls_context *tls; /* for members with https, as long as the peers live; NULL: they cannot be reached */
     unsigned level; /* that this program knows */
-    struct peer_levels (*levels_fn)(void *arg);
+    unsigned (*level_fn)(void *arg); /* returns the cluster version below which peers are refused */
     size_t queue_bytes_max; /* unsent to all peers: above it, messages to those with more than an equal share are dropped; 0: no limit */
     int64_t dead_ns; /* no progress for so long: the connection is dead */
     /* May the member with this data directory speak here? */

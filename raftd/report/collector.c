@@ -173,8 +173,6 @@ static void poll_member(struct report_round *r, const struct member *m, uint64_t
         add_member(r, m, STATE_UNKNOWN); /* the leader's summary covers it */
     } else if (!is_connected(c, m->id)) {
         add_member(r, m, peers_is_unresponsive(c->peers, m->id) ? STATE_UNRESPONSIVE : STATE_UNREACHABLE);
-    } else if (r->report->is_limited) {
-        add_member(r, m, STATE_UP);
     } else {
         add_member(r, m, STATE_UNRESPONSIVE);
         peers_send(c->peers, &(struct raft_message){.type = RAFT_MSG_SUMMARY, .from = self, .to = m->id, .context = r->number});
@@ -234,7 +232,6 @@ static void start_round(struct report_round *r, report_fn *done_fn, void *arg)
     r->report->cluster_id = report_id(&r->arena, header.cluster_id);
     r->report->reporter = report_id(&r->arena, header.member_id);
     r->report->cluster_version = members->level;
-    r->report->is_limited = members->level < LEVEL_0_3 && members->count > 1;
     if (members->corrupt)
         report_append_text(&r->arena, &r->report->alarms, &r->report->n_alarms, "CORRUPT");
     for (unsigned i = 0; i < members->count; i++)

@@ -4,8 +4,6 @@
  * Rounds run only on request, one at a time. A round reads all machine records and pending keys, so
  * the next one is delayed like a heavy write (node_pause_ns), but by at most REPORT_WAIT_NS_MAX.
  * It also waits for the census of the hosts. A "voter round" runs independently, asks only the voters, and reads nothing from the store.
- *
- * Older releases do not know the messages. Below LEVEL_0_3 a round sends none, and the report is limited to this member's connections.
  */
 #ifndef RAFTD_REPORT_COLLECTOR_H
 #define RAFTD_REPORT_COLLECTOR_H

@@ -42,8 +42,10 @@ static enum status check_identity(const struct conf *conf, const struct data_dir
 static void log_version_hold(const struct data_dir *dir)
 {
     if (dir->initial.level >= LEVEL_NOW)
-        log_warning("cluster.hold_too_late", "--hold-cluster-version has no effect: the cluster version is already raised or being raised, "
-                                             "so the previous release cannot open this data directory");
+        log_warning("cluster.hold_too_late",
+                    "--hold-cluster-version has no effect: this member already requires the highest cluster version that it supports "
+                    "cluster_version=%u",
+                    dir->initial.level);
     else
         log_notice("cluster.version_held_by_flag",
                    "--hold-cluster-version: the cluster version is not raised while this member runs with the flag");

@@ -116,6 +116,9 @@ struct event_type event_describe(const struct node_event *e, const char *data_di
             e->index);
         ROW(NODE_LEVEL_RAISED, LOG_NOTICE, "cluster.version_raised",
             "cluster version raised; older releases can no longer join cluster_version=%u", e->level);
+        ROW(NODE_LEVEL_BLOCKED, LOG_ERROR, "peer.version_too_old",
+            "writes are stopped, because a peer last ran a raftd that is too old for the cluster; upgrade or remove it peer=%" PRIx64,
+            e->member);
         ROW(NODE_LEVEL_HELD, LOG_NOTICE, "cluster.version_held",
             "downgrade enabled: the cluster version is held until etcdctl downgrade cancel");
         ROW(NODE_LEVEL_RELEASED, LOG_NOTICE, "cluster.version_released",

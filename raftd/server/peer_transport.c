@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/server/peer_transport.h"
 
+#include <sys/param.h>
+
 #include "common/cleanup.h"
 #include "common/clock.h"
 
@@ -46,13 +48,11 @@ static void on_drained(void *arg)
     node_owner_run_soon(t->owner);
 }
 
-static struct peer_levels get_versions(void *arg)
+static unsigned get_version(void *arg)
 {
     const struct peer_transport *t = arg;
 
-    return (struct peer_levels){.in_force = node_members(t->owner->node)->level,
-                                .ready = t->owner->dir->initial.level,
-                                .allows_replicas = t->owner->dir->initial.level >= LEVEL_0_3};
+    return MAX(node_members(t->owner->node)->level, LEVEL_MIN);
 }
 
 /* ---- callbacks to peer admission ---- */
@@ -119,7 +119,7 @@ enum status peer_transport_open(struct peer_transport *t, struct error *ret_erro
         .url_count = o->conf->advertise_peer.count,
         .tls = t->certificates->peer_dialer,
         .level = LEVEL_NOW,
-        .levels_fn = get_versions,
+        .level_fn = get_version,
         .queue_bytes_max = o->memory.queue_bytes,
         .dead_ns = 2 * o->conf->flags.election_ms * NS_PER_MS,
         .judge_fn = on_admit,

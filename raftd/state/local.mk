@@ -37,6 +37,7 @@ libstate_a_SOURCES = \
 	raftd/state/lease/key_owners.c raftd/state/lease/key_owners.h \
 	raftd/state/lease/lease_image.c raftd/state/lease/lease_image.h \
 	raftd/state/lease/leases.c raftd/state/lease/leases.h \
+	raftd/state/members/cluster_version.c \
 	raftd/state/members/cluster_version.h \
 	raftd/state/members/machines.c raftd/state/members/machines.h \
 	raftd/state/members/members.c raftd/state/members/members.h \

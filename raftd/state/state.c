@@ -85,28 +85,11 @@ void state_replace_store(struct state *s, struct mvcc *store, const struct lease
 
 /* ---- metadata ---- */
 
-static void encode_at_level(const struct state *s, unsigned level, struct buf *out)
-{
-    struct members members = s->members; /* borrows its lists */
-
-    members.level = level;
-    members_encode(&members, out);
-    leases_encode_summary(state_leases(s), out);
-    auth_encode(&s->auth, out);
-}
-
 void state_encode(const struct state *s, struct buf *out)
 {
-    encode_at_level(s, s->members.level, out);
-}
-
-void state_encode_for_backup(const struct state *s, struct buf *out)
-{
-    /* Versions 9 and 10 store nothing new, and an older raftctl refuses even to save a backup that names them. */
-    bool is_like_0_6 = s->members.level == LEVEL_0_7 || s->members.level == LEVEL_0_8;
-
-    /* A hold would keep the lower version. */
-    encode_at_level(s, is_like_0_6 && !s->members.hold.is_on ? LEVEL_0_6 : s->members.level, out);
+    members_encode(&s->members, out);
+    leases_encode_summary(state_leases(s), out);
+    auth_encode(&s->auth, out);
 }
 
 /* The caller frees the table. Fails with ST_CORRUPT if it is empty. */
@@ -123,13 +106,6 @@ static enum status decode_members(struct slice metadata, struct members *ret_mem
     return ST_OK;
 }
 
-/* The sender may run an older program, which drops the hold. */
-static void keep_newer_hold(const struct state *s, struct members *members)
-{
-    if (members->level == s->members.level && members->hold.number < s->members.hold.number)
-        members->hold = s->members.hold;
-}
-
 enum status state_decode(struct state *s, struct slice metadata)
 {
     CLEANUP(members_fini) struct members members = {0};
@@ -140,12 +116,10 @@ enum status state_decode(struct state *s, struct slice metadata)
     auth_fini(&s->auth);
     s->auth = auth;
     tokens_drop_all(s->tokens); /* the skipped entries may have revoked some of them */
-    keep_newer_hold(s, &members);
     members_fini(&s->members);
     s->members = TAKE(members);
     mvcc_raise_format(s->store, level_store_format(s->members.level));
     s->cluster_changed = true;
-    version_drop_unknown(s);
     mvcc_set_compacted(s->store, PLANTED(compaction_forgotten) ? -1 : s->members.compacted - 1);
     return ST_OK;
 }
@@ -159,7 +133,6 @@ enum status state_import(const struct state *s, struct slice metadata, struct bu
     RETURN_IF_ERROR(auth_decode(&auth, metadata));
     if (members.level > s->program_level)
         return ST_CORRUPT; /* a correct leader never sends this */
-    keep_newer_hold(s, &members);
     members_encode(&members, out);
     leases_copy_summary(metadata, out);
     auth_encode(&auth, out);

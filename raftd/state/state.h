@@ -76,8 +76,6 @@ static inline const struct leases *state_leases(const struct state *s)
 
 /* Appends the metadata that is stored beside the keys: members, users and a summary of the leases (lease_image.h has the rest). */
 void state_encode(const struct state *s, struct buf *out);
-/* Appends that metadata with the lowest cluster version that its data needs. A restored cluster raises the version again. */
-void state_encode_for_backup(const struct state *s, struct buf *out);
 /* Replaces members and users with those in `metadata`, and drops all tokens. Changes nothing on ST_CORRUPT. */
 enum status state_decode(struct state *s, struct slice metadata) MUST_CHECK;
 /*

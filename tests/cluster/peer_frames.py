@@ -37,9 +37,9 @@ def frame(payload):
     return struct.pack("<II", len(payload), crc32c(payload)) + payload
 
 
-def greeting(cluster_id, sender, to, version=VERSION, magic=MAGIC, incarnation=1, urls=()):
+def greeting(cluster_id, sender, to, version=VERSION, magic=MAGIC, incarnation=1, urls=(), level=servers.LEVEL):
     head = struct.pack("<IIIQQQQ", GREETING, magic, version, cluster_id, sender, to, incarnation)
-    head += bytes([len(urls)] if version == OLD_VERSION else [servers.LEVEL, len(urls)])
+    head += bytes([len(urls)] if version == OLD_VERSION else [level, len(urls)])
     return frame(head + b"".join(struct.pack("<H", len(url)) + url.encode() for url in urls))
 
 

@@ -139,16 +139,6 @@ def test_strangers_are_heard_but_not_in_crowds(cluster, ids, stranger_url):
     wait_until("their places are free again", is_admitted)
 
 
-def test_a_cluster_without_replica_support_accepts_30_unknown_peers(raftd, tmp_path):
-    with SteppedCluster(raftd, 3, tmp_path, ["--hold-cluster-version"]) as cluster, contextlib.ExitStack() as stack:
-        ids, kinds = Ids(cluster), []
-        for i in range(31):
-            dialler = stack.enter_context(Dialler(cluster[0]))
-            dialler.send(greeting(ids.cluster, 4711 + i, ids.members[0]))
-            kinds.append(dialler.answer()[0])
-        assert kinds == [GREETING] * 30 + [REFUSAL]
-
-
 def test_anybody_may_ask_which_cluster_this_is(cluster, ids):
     with Dialler(cluster[0]) as dialler:
         dialler.send(frame(struct.pack("<IIIB", QUESTION, MAGIC, VERSION, servers.LEVEL)))
@@ -157,13 +147,14 @@ def test_anybody_may_ask_which_cluster_this_is(cluster, ids):
         wait_sent_away(cluster, dialler)
 
 
-def test_an_older_program_is_refused_once_the_cluster_uses_what_is_new(cluster, ids):
-    cluster.tick_until("the cluster version is raised", lambda: "event=cluster.version_raised" in cluster[0].log_path.read_text())
-    for said in ids.greeting(1, 0, version=OLD_VERSION), frame(struct.pack("<III", QUESTION, MAGIC, OLD_VERSION)):
+def test_a_peer_below_cluster_version_10_is_told_to_upgrade(cluster, ids):
+    greetings = ids.greeting(1, 0, version=OLD_VERSION), ids.greeting(1, 0, level=9)
+    questions = struct.pack("<III", QUESTION, MAGIC, OLD_VERSION), struct.pack("<IIIB", QUESTION, MAGIC, VERSION, 9)
+    for said in (*greetings, *map(frame, questions)):
         with Dialler(cluster[0]) as dialler:
             dialler.send(said)
             answer = dialler.answer()
-            assert answer[0] == REFUSAL and b"upgrade the member" in answer, answer
+            assert answer[0] == REFUSAL and b"this raftd is too old for the cluster; upgrade the member" in answer, answer
             wait_sent_away(cluster, dialler)
     cluster.wait_ready()
 

@@ -12,6 +12,7 @@ import kv
 import members
 import packed
 import pytest
+import releases
 import servers
 import tiers
 from conftest import refused, rounds
@@ -75,8 +76,10 @@ def sealed(raftd, tmp_path):
 
 @pytest.fixture
 def sealed_as_before(raftd, tmp_path):
-    """With segments that older versions can read: their keys are in a file beside them once more."""
-    with sealed_member(raftd, tmp_path, "--hold-cluster-version") as node:
+    """With the segments that 0.11.0 writes at cluster version 0. Their keys are in a file beside them once more."""
+    with sealed_member(releases.program("raftd", releases.PREVIOUS), tmp_path, "--hold-cluster-version") as node:
+        node.program = raftd
+        node.flags.remove("--hold-cluster-version")
         yield node
 
 
@@ -92,7 +95,6 @@ def test_the_tdb_tools_read_a_segment(sealed):
 def test_older_segments_are_rewritten_without_a_compaction(sealed_as_before):
     node = sealed_as_before
     old = segments(node)[0]
-    node.flags = [flag for flag in node.flags if flag != "--hold-cluster-version"]
     node.start()
     bulk.load(node, ((b"more/%d" % i, bytes(8 << 10)) for i in range(KEY_COUNT)), connections=1)  # the newest segment always stays
     members.wait_until(lambda: not old.exists(), "the old segment is rewritten")

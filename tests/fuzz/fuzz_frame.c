@@ -29,7 +29,7 @@ static void try_payload(struct slice payload)
         INVARIANT(back.len == payload.len - 2);
     if (frame_decode_question(payload, &level))
         INVARIANT(frame_decode_greeting(payload, &g) != ST_OK);
-    if (frame_decode_greeting(payload, &g) == ST_OK && (g.version == PEER_PROTOCOL_VERSION || g.version == PEER_PROTOCOL_OLD)) {
+    if (frame_decode_greeting(payload, &g) == ST_OK && g.version == PEER_PROTOCOL_VERSION) {
         frame_append_greeting(&b, &g);
         INVARIANT(frame_next(buf_slice(&b), PEER_FRAME_BYTES_MAX, &back, &len) == ST_OK && slice_equal(back, payload));
         buf_clear(&b);

@@ -56,7 +56,6 @@ struct verdict {
     bool may_fail[ST_COUNT];  /* the statuses with which it may be rejected otherwise */
     size_t parts;             /* the compares and operations of its transactions */
     uint64_t patched_bytes;   /* at least the size of the records that its patches produce */
-    bool has_foreign_keys;    /* the attribute range of a move holds a key that is not in its tree */
     struct model_state after; /* if it is accepted */
 };
 

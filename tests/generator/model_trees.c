@@ -123,9 +123,6 @@ static void check_name(struct trial *t, struct slice name, struct slice other)
         must_reject(t, "a name of a move is invalid or reserved, or lies inside the other");
         return;
     }
-    FOR_EACH_RECORD (r, t->before->keys)
-        if (slice_has_prefix(r->key, bytes_join(t->arena, BYTES("\0attr:"), directory)) && !is_in_tree(t, r->key, name))
-            t->verdict->has_foreign_keys = true;
     keys.from = name;
     /* A permission check cannot tell where the NUL of an attribute range is, so it may need all keys that start like the name. */
     if (nul)

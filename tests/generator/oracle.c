@@ -188,10 +188,10 @@ static void check_acceptance(struct oracle *o, const struct verdict *v, const st
             oracle_fail("limits: the record of %s has %zu bytes", oracle_quote(r->key), r->key.len + r->value.len);
 }
 
-void oracle_check_entry(struct oracle *o, const struct state *s, const struct command *c, bool was_previewed, enum status st)
+void oracle_check_entry(struct oracle *o, const struct state *s, const struct command *c, enum status st)
 {
     struct model_command command = {.kind = c->kind, .payload = c->payload, .index = s->index, .is_from_member = !c->principal.len};
-    bool is_modelled = s->members.level >= (was_previewed ? LEVEL_0_5 : LEVEL_0_6);
+    bool is_modelled = s->members.level >= LEVEL_0_6;
     struct model_state seen;
     struct principal who = {0};
     struct verdict v;
@@ -231,8 +231,6 @@ void oracle_check_refusal(struct oracle *o, const struct state *s, const struct 
     v.may_fail[ST_REQUEST_TOO_LARGE] |= c->payload.len > o->limits.request_bytes_max || v.patched_bytes > o->limits.request_bytes_max;
     v.may_fail[ST_TOO_MANY_OPS] |= v.parts > o->limits.txn_ops_max;
     v.may_fail[ST_NO_SPACE] |= has_space_alarm(&s->members);
-    v.may_fail[ST_MOVE_OVERLAPS] |= s->members.level < LEVEL_0_6 && v.has_foreign_keys;
-    if (s->members.level >= LEVEL_0_5)
-        check_rejection(o, s, &v, st);
+    check_rejection(o, s, &v, st);
     arena_reset(&o->scratch);
 }

@@ -28,8 +28,8 @@ struct oracle {
 
 void oracle_init(struct oracle *o, const struct oracle_limits *limits);
 void oracle_fini(struct oracle *o);
-/* Checks the result of an entry, and advances the model. `was_previewed`: its proposer has checked it against the state before it. */
-void oracle_check_entry(struct oracle *o, const struct state *s, const struct command *c, bool was_previewed, enum status st);
+/* Checks the result of an entry, and advances the model. */
+void oracle_check_entry(struct oracle *o, const struct state *s, const struct command *c, enum status st);
 /* Checks that a request which never reached the log had a reason for that. */
 void oracle_check_refusal(struct oracle *o, const struct state *s, const struct model_command *c, enum status st);
 /* Checks that readers see exactly the model's keys and leases. */

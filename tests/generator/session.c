@@ -40,8 +40,7 @@ struct session {
     struct api *api;
     struct grpc_server *server;
     struct caller caller;
-    raft_index checked;   /* the last entry that the oracle has seen */
-    raft_index previewed; /* the last entry that this member proposed while it had applied all earlier ones */
+    raft_index checked; /* the last entry that the oracle has seen */
     bool traces;
 };
 
@@ -90,17 +89,12 @@ static void on_members(void *arg)
 static void on_logged(void *arg, struct raft_entry *const *entries, size_t count)
 {
     struct session *s = arg;
-    struct command c;
 
     for (size_t i = 0; i < count; i++) {
         if (entries[i]->type != RAFT_ENTRY_CONF && entries[i]->len > s->options.bounds.command_bytes_max)
             oracle_fail("limits: entry %llu has %u bytes", (unsigned long long)entries[i]->index, entries[i]->len);
         replica_append(&s->replica, entries[i]);
     }
-    /* The proposer does not check a plain put, because only the small limits of a session let a request exceed a record. */
-    if (command_parse(entries[0], &c) && c.origin == 1 && c.kind != COMMAND_PUT &&
-        entries[0]->index == mvcc_applied_index(s->member.store) + 1)
-        s->previewed = entries[0]->index;
     if (s->api)
         api_on_logged(s->api, entries, count);
 }
@@ -124,7 +118,7 @@ static void on_apply_step(void *arg, const struct node_apply_step *step)
                 (long long)mvcc_revision(s->member.store), c->kind, who.rollback_rev ? " (rollback)" : "", status_name(step->status),
                 oracle_quote(c->payload));
     s->checked = step->index;
-    oracle_check_entry(&s->oracle, state_of(s), c, step->index == s->previewed, step->status);
+    oracle_check_entry(&s->oracle, state_of(s), c, step->status);
     if (replica_apply(&s->replica, step->index) != step->status)
         oracle_fail("replicas: entry %llu has another result on the second replica", (unsigned long long)step->index);
     if (step->status == ST_OK && state_of(s)->members.level == LEVEL_NOW) {
@@ -148,7 +142,6 @@ static void configure(void *arg, struct node_options *o)
     o->store_options.cache_bits = 4;
     o->learners_max = 2;
     o->strict_reconfig_check = drawn->strict_reconfig_check;
-    o->holds_level = true; /* only generated commands raise the cluster version */
     o->tick_ns = TICK_NS;
     o->now_ns = now_ns;
     o->wall_ns_fn = wall_ns;
@@ -306,21 +299,7 @@ static void on_done(void *arg, enum status st, struct slice response)
     INVARIANT(st == ST_OK || !response.len);
 }
 
-/* This skips the checks of the API. */
-static void propose(struct session *s, const struct request *r)
-{
-    struct model_command c = command_of(s, r);
-    struct principal who = principal_of(s, &c);
-    enum status st = node_propose(s->member.node, r->user ? &who : NULL, r->kind, r->payload, INT64_MAX, on_done, NULL, NULL);
-
-    if (s->traces)
-        fprintf(stderr, "  proposal: %s\n", status_name(st));
-    if (st != ST_OK)
-        oracle_check_refusal(&s->oracle, state_of(s), &c, st);
-    settle(s);
-}
-
-/* This also skips the checks of the proposer, as a member with an older program or with other limits would. */
+/* This skips the checks of the API and of the proposer, as a member with an older program or with other limits would. */
 static void append(struct session *s, const struct request *r)
 {
     unsigned level = state_of(s)->members.level;
@@ -354,6 +333,31 @@ static void append(struct session *s, const struct request *r)
     settle(s);
 }
 
+/* The member proposes no write below LEVEL_MIN, so such a session appends them as an earlier release has. */
+static bool is_replaying(const struct session *s)
+{
+    return state_of(s)->members.level < LEVEL_MIN;
+}
+
+/* This skips the checks of the API. */
+static void propose(struct session *s, const struct request *r)
+{
+    struct model_command c = command_of(s, r);
+    struct principal who = principal_of(s, &c);
+    enum status st;
+
+    if (is_replaying(s) && r->kind != COMMAND_LEVEL) {
+        append(s, r);
+        return;
+    }
+    st = node_propose(s->member.node, r->user ? &who : NULL, r->kind, r->payload, INT64_MAX, on_done, NULL, NULL);
+    if (s->traces)
+        fprintf(stderr, "  proposal: %s\n", status_name(st));
+    if (st != ST_OK)
+        oracle_check_refusal(&s->oracle, state_of(s), &c, st);
+    settle(s);
+}
+
 /* ---- steps ---- */
 
 static struct generator *prepare_generator(struct session *s)
@@ -374,11 +378,6 @@ static void send_request(struct session *s, struct request r, void (*send_fn)(st
     send_fn(s, &r);
 }
 
-static void step_call(struct session *s)
-{
-    send_request(s, generate_call(prepare_generator(s)), call);
-}
-
 static void step_propose(struct session *s)
 {
     send_request(s, generate_command(prepare_generator(s)), propose);
@@ -387,6 +386,14 @@ static void step_propose(struct session *s)
 static void step_append(struct session *s)
 {
     send_request(s, generate_command(prepare_generator(s)), append);
+}
+
+static void step_call(struct session *s)
+{
+    if (is_replaying(s))
+        step_append(s);
+    else
+        send_request(s, generate_call(prepare_generator(s)), call);
 }
 
 static void step_wait(struct session *s)
@@ -517,7 +524,7 @@ static void finish_rollbacks(struct session *s)
     size_t turns = TURNS_PER_ROLLBACK * (s->oracle.model.now.keys.count + 1);
     const struct record *due;
 
-    if (m->level < LEVEL_0_2 || members_is_corrupt(m) || s->oracle.limits.has_budgets)
+    if (is_replaying(s) || members_is_corrupt(m) || s->oracle.limits.has_budgets)
         return;
     while ((due = find_due_rollback(s)) && turns--)
         pass_time(s, NS_PER_S);
@@ -550,7 +557,7 @@ static struct oracle_limits draw_options(struct session *s)
 
 static void session_open(struct session *s)
 {
-    static const unsigned old_levels[] = {LEVEL_0_5, LEVEL_0_5, LEVEL_0_4, LEVEL_0_3, LEVEL_0_2, 0};
+    static const unsigned old_levels[] = {LEVEL_0_7, LEVEL_0_6, LEVEL_0_5, LEVEL_0_4, LEVEL_0_3, LEVEL_0_2, 0};
     struct oracle_limits limits = draw_options(s);
 
     now_ns = NS_PER_S;

@@ -95,8 +95,6 @@ static bool has_cause(const struct sim_member *m, const struct op *op, enum stat
         return true;
     case ST_COMPACTED: /* check_compacted */
         return op->kind == OP_READ_PAST || op->kind == OP_WATCH;
-    case ST_UNKNOWN_METHOD:
-        return node_members(m->node)->level < op->version;
     case ST_USER_EMPTY:
         return auth_is_on(auth) && op->is_anonymous;
     case ST_AUTH_OLD_REVISION:
@@ -271,8 +269,8 @@ void client_begin(struct client *c, struct sim_member *m, enum op_kind kind)
     op->other = kind == OP_DELETE_RANGE ? op->key + 1 + (unsigned)rng_below(&w->rng, SIM_KEYS - op->key) : (op->key + 1) % SIM_KEYS;
     op->expected = c->last_rev[op->key];
     op->expected_other = c->last_rev[op->other % SIM_KEYS];
-    op->patches = op->id % 3 && node_members(m->node)->level >= LEVEL_0_2;
-    op->splits = op->id % 3 == 1 && node_members(m->node)->level >= LEVEL_0_2;
+    op->patches = op->id % 3;
+    op->splits = op->id % 3 == 1;
     if (kind > OP_READ)
         st = look_here(c, op);
     else

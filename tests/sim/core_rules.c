@@ -559,11 +559,8 @@ static void check_queues(struct core_watch *w)
 {
     const struct raft *core = w->core;
     const struct raft_log *l = &core->log;
-    size_t limit = core->options.uncommitted_bytes_max, kept = 0;
+    size_t limit = core->options.uncommitted_bytes_max;
 
-    for (size_t i = 0; i < core->kept_count; i++)
-        kept += core->kept[i]->len;
-    SIM_CHECK(kept <= limit, "held proposals limit: member %u holds %zu bytes for the next leader, over %zu", w->number, kept, limit);
     if (core->role != RAFT_LEADER)
         return;
     if (w->last >= l->commit && core_rules_log_bytes(l, w->last, raft_log_last(l)))

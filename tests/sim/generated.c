@@ -33,13 +33,12 @@ static bool admit_compaction(const struct run *run, struct sim_member *m, struct
     return true;
 }
 
-/* A member of an older release could not propose a newer command. */
 static void propose(struct run *run, struct sim_member *m, const struct request *r)
 {
     const struct state *s = node_state(m->node);
     struct principal who = {.user = slice_of_text(r->user ? r->user : ""), .auth_revision = auth_revision(&s->auth)};
 
-    if (command_row_of(r->kind)->since > s->members.level || (r->kind == COMMAND_COMPACT && !admit_compaction(run, m, r->payload)))
+    if (r->kind == COMMAND_COMPACT && !admit_compaction(run, m, r->payload))
         return;
     world_trace(m->world, "%u gets a generated %s", m->number, command_row_of(r->kind)->name);
     if (node_propose(m->node, r->user ? &who : NULL, r->kind, r->payload, client_deadline_ns(m), on_done,

@@ -103,6 +103,12 @@ static bool is_too_old(struct sim_member *m, const struct sim_member *peer)
     return true;
 }
 
+bool __wrap_version_is_supported(unsigned level);
+bool __wrap_version_is_supported(unsigned level)
+{
+    return level <= LEVEL_NEXT;
+}
+
 /* ---- greetings ---- */
 
 enum status greeting_open(struct sim_member *m, struct error *ret_error)

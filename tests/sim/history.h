@@ -66,7 +66,6 @@ struct op {
     enum commit_purpose purpose;
     /* what justifies a rejection, recorded when the request is sent */
     enum op_user user;
-    unsigned version; /* the cluster version that it needs */
     bool is_renewal; /* the leader may reject it */
     bool is_anonymous; /* it does not name its user */
     bool had_small_index;

@@ -84,7 +84,7 @@ static void step(struct trial *t)
 static bool grant(struct trial *t)
 {
     struct sim_member *m = cluster_leader(&t->run->cluster, 0);
-    struct op op = {.version = LEVEL_0_2};
+    struct op op = {0};
     struct buf request = {0};
     struct principal who;
 

@@ -129,7 +129,7 @@ void holders_start(struct run *run)
     for (unsigned i = 0; i < HOLDERS; i++) {
         struct holder *h = &run->holders[i];
         if (!h->run)
-            *h = (struct holder){.run = run, .number = i, .request.version = LEVEL_0_2, .ttl_s = LEASE_TTL_MAX_S};
+            *h = (struct holder){.run = run, .number = i, .ttl_s = LEASE_TTL_MAX_S};
         world_after(&run->world, 0, &run->world.phase, next_step, h, 0);
     }
 }

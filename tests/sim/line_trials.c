@@ -485,7 +485,7 @@ static void revert_followers(struct trial *t)
 
 static bool is_ready(struct run *run, struct sim_member *m)
 {
-    return node_members(m->node)->level == LEVEL_NOW && cluster_leader(&run->cluster, 0);
+    return node_members(m->node)->level == LEVEL_NEXT && cluster_leader(&run->cluster, 0);
 }
 
 static void ignore(void *arg, struct sim_member *m)
@@ -502,7 +502,7 @@ void trial_start_cluster(struct run *run, const char *dir)
     cluster_init(c, w, world_chance(w, 200) ? 5 : 3, 0, dir);
     c->ran_fn = c->crash_fn = ignore;
     c->is_faultless = true;
-    c->old_program = LEVEL_NOW;
+    c->old_program = LEVEL_NEXT;
     c->segment_bytes = SEGMENT_BYTES;
     c->options =
         (struct node_options){.tick_ns = w->tick_ns,

@@ -83,7 +83,7 @@ static size_t transmit(struct cluster *c, unsigned from, unsigned to, struct lan
     return budget - left;
 }
 
-/* The node gets it, and ignores it as a member of release 0.6.0 does. */
+/* The node gets it, and ignores it. */
 static void ping(struct cluster *c, unsigned from, unsigned to)
 {
     struct buf frame = {0};

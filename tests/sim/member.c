@@ -195,9 +195,7 @@ static void receive(struct sim_member *m, void *arg)
         return;
     }
     INVARIANT(frame_decode_message(payload, &message) == ST_OK);
-    if (message.type == RAFT_MSG_PROPOSE && !m->process.program)
-        message.transfer = false; /* release 0.1 ignores it */
-    if (m->process.program < LEVEL_NOW) /* an older release neither takes nor makes offers */
+    if (m->process.program < LEVEL_NEXT) /* not every release of this version takes and makes offers */
         message.is_offer = message.wants_offers = false;
     core_rules_on_receive(rules, m->number, &message);
     node_step(m->node, &message);
@@ -316,7 +314,7 @@ static void node_fail_fn(void *arg, const char *text)
     char raise[40];
 
     snprintf(raise, sizeof raise, "has command %u of cluster version", (unsigned)COMMAND_LEVEL);
-    m->needs_upgrade = m->number >= m->cluster->founders && m->process.program < LEVEL_NOW && strstr(text, raise);
+    m->needs_upgrade = m->number >= m->cluster->founders && m->process.program < LEVEL_NEXT && strstr(text, raise);
     /* The files of a snapshot can become corrupt between their verification and the loading of the index. */
     SIM_CHECK(m->needs_upgrade || (m->node->is_installing && m->damage.store) ||
                   (m->process.had_write_error && strstr(text, strerror(EIO))),
@@ -565,7 +563,7 @@ void member_start(struct sim_member *m)
     m->process = (struct member_process){.had_full_disk = m->is_full, .mark_fails = m->life % 3 == 0};
     m->process.clock_base_ns = world_between(w, 0, 1000 * NS_PER_S);
     m->process.clock_percent = (unsigned)world_between(w, 90, FASTEST_CLOCK_PERCENT);
-    m->process.program = !m->needs_upgrade && world_chance(w, 500) ? m->cluster->old_program : LEVEL_NOW;
+    m->process.program = !m->needs_upgrade && world_chance(w, 500) ? m->cluster->old_program : LEVEL_NEXT;
     m->process.read_error_at = !m->cluster->is_faultless && world_chance(w, 30) ? (unsigned)world_between(w, 1, 20) : 0;
     m->limiter = limiter_new(0, CLIENT_NAMES_MAX);
     m->applied_work = (struct applied_work){0};

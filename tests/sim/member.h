@@ -36,6 +36,9 @@ struct member_work {
     struct error error;
 };
 
+/* The version of a pretended later release. It changes no command, and makes every run pass through the three steps of an upgrade. */
+#define LEVEL_NEXT (LEVEL_NOW + 1)
+
 /* What is reset when a member starts. */
 struct member_process {
     unsigned program;       /* the highest cluster version that it supports */

@@ -94,7 +94,7 @@ void operator_hold_version(struct sim_member *m, bool is_on)
 {
     struct principal root = operator_principal(m);
 
-    if (m->process.program && node_hold_version(m->node, &root, is_on, client_deadline_ns(m), ignore, NULL, NULL) == ST_OK)
+    if (node_hold_version(m->node, &root, is_on, client_deadline_ns(m), ignore, NULL, NULL) == ST_OK)
         member_run(m);
 }
 
@@ -111,8 +111,6 @@ static void change_at_random(struct run *run, struct sim_member *m)
 
     if (kind != MEMBER_REMOVE && c->count > c->founders && world_chance(m->world, 700))
         target = &c->members[world_between(m->world, c->founders, c->count - 1)];
-    if (kind == MEMBER_ADD_REPLICA && node_members(m->node)->level < LEVEL_0_3)
-        kind = MEMBER_ADD_LEARNER;
     if (c->count > c->founders && !target->is_gone && !faults_count_damaged(c, NULL))
         operator_change_members(run, m, kind, target->number);
 }
@@ -228,7 +226,7 @@ static void replace_members(struct run *run, struct sim_member *asked)
     for (struct sim_member *m = c->members + c->founders; m < c->members + c->count; m++) {
         if (m->is_gone || m->has_heard || member_is_in(m))
             continue;
-        if (m->number < run->replicas && node_members(asked->node)->level >= LEVEL_0_3) {
+        if (m->number < run->replicas) {
             operator_change_members(run, asked, MEMBER_ADD_REPLICA, m->number);
         } else if (run->to_add && !faults_count_damaged(c, NULL)) {
             run->to_add--;

@@ -100,8 +100,7 @@ static bool has_right_time(const struct sim_member *m)
 {
     const struct members *table = m->node ? node_members(m->node) : NULL;
 
-    return !table || table->level < LEVEL_0_2 || table->count - members_replica_count(table) < 3 ||
-           llabs(m->watch.time_error_ns) < CLOCK_ERROR_NS;
+    return !table || table->count - members_replica_count(table) < 3 || llabs(m->watch.time_error_ns) < CLOCK_ERROR_NS;
 }
 
 static void write_and_read(struct run *run, struct sim_member *m)
@@ -148,13 +147,13 @@ static void write_without_replica(struct run *run)
 static bool is_upgraded(struct run *run, struct sim_member *m)
 {
     (void)run;
-    if (m->process.program < LEVEL_NOW) {
+    if (m->process.program < LEVEL_NEXT) {
         member_crash(m, MEMBER_KILLED);
         member_start(m);
     } else if (version_is_held(node_members(m->node))) {
         operator_hold_version(m, false);
     }
-    return m->node && node_members(m->node)->level == LEVEL_NOW;
+    return m->node && node_members(m->node)->level == LEVEL_NEXT;
 }
 
 static bool has_no_leases(struct run *run, struct sim_member *m)
@@ -356,7 +355,7 @@ void progress_check(struct run *run)
     back_up(run, cluster_draw(c));
     write_without_replica(run);
     progress_await(run, has_responded, "respond to all requests");
-    c->old_program = LEVEL_NOW;
+    c->old_program = LEVEL_NEXT;
     progress_await(run, is_upgraded, "reach the newest cluster version");
     set_clocks(c, 2 * WALL_OFFSET_MAX_NS, 0); /* after every deadline that a wrong clock has set */
     progress_await(run, has_no_leases, "end all leases and rollbacks");

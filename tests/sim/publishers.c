@@ -103,8 +103,6 @@ static enum op_state state_of_commit(struct publisher *p, struct op *op, enum st
     raftfs__commit_response__free_unpacked(r, NULL);
     SIM_COUNT(COMMITS, op->purpose == COMMIT_PUBLISHES);
     SIM_COUNT(DISCARDS, op->purpose != COMMIT_PUBLISHES);
-    SIM_COUNT(COMMITS_AT_0_3, node_members(m->node)->level == LEVEL_0_3 && m->process.program == LEVEL_NOW);
-    SIM_COUNT(COMMITS_AT_0_4, node_members(m->node)->level == LEVEL_0_4 && m->process.program == LEVEL_NOW);
     return OP_DONE;
 }
 
@@ -176,7 +174,6 @@ static void commit(struct publisher *p)
     op->key = (unsigned)rng_below(&run->world.rng, SIM_KEYS);
     op->purpose = p->purpose;
     op->plan = p->plan + (p->purpose == COMMIT_CONFIRMS);
-    op->version = LEVEL_0_3;
     op->user = client_draw_user(run);
     op->lease_end_ns = lease_earliest_end_ns(&run->world, ROLLBACK_TTL_S);
     op->expected = p->published_rev;
@@ -217,7 +214,6 @@ void publishers_start(struct run *run)
     for (unsigned i = 0; run->is_fleet && i < PUBLISHERS; i++) {
         run->publishers[i].run = run;
         run->publishers[i].number = i;
-        run->publishers[i].request.version = LEVEL_0_2;
         world_after(&run->world, 0, &run->world.phase, next_request, &run->publishers[i], 0);
     }
 }

@@ -62,8 +62,6 @@ void sim_catch_alarms(void (*fn)(void *arg, const char *format), void *arg);
     X(BUMPED_RESTORES, "restores with a revision bump")                                                                                    \
     X(DIVERGENCES, "diverged members")                                                                                                     \
     X(COMMITS, "staged commits")                                                                                                           \
-    X(COMMITS_AT_0_3, "commits through a newer member at cluster version 5")                                                               \
-    X(COMMITS_AT_0_4, "commits through a newer member at cluster version 6")                                                               \
     X(DISCARDS, "discards and confirmations")                                                                                              \
     X(ROLLBACKS, "rollbacks")                                                                                                              \
     X(STALE_COMMITS, "commits rejected for a condition")                                                                                   \

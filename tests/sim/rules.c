@@ -252,7 +252,7 @@ static void check_version(const struct sim_member *m, unsigned level)
     const struct members *table = node_members(m->node);
 
     world_trace(m->world, "%u is at cluster version %u", m->number, level);
-    for (unsigned i = 0; i < table->count; i++) {
+    for (unsigned i = 0; level > LEVEL_MIN && i < table->count; i++) {
         const struct sim_member *other = &m->cluster->members[table->list[i].id - 1];
         SIM_CHECK(other->wiped_in || (other->node ? other->data.initial.level : other->closed_to) >= level,
                   "cluster version: member %u is at %u, and an older program can start as member %u", m->number, level, other->number);

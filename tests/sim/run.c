@@ -151,16 +151,15 @@ static void draw_options(struct run *run)
 /* Real memory budgets are far above any simulated command, so some members of a fleet give their commands only a few KiB. */
 static void draw_members(struct run *run)
 {
-    static const unsigned for_fleets[] = {LEVEL_0_3, LEVEL_0_4, LEVEL_NOW, LEVEL_NOW};
     struct world *w = &run->world;
     struct cluster *c = &run->cluster;
     bool has_long_catchup = world_chance(w, 200);
 
-    c->old_program = run->is_fleet ? world_pick(w, for_fleets) : world_chance(w, 300) ? 0 : LEVEL_NOW;
+    c->old_program = world_chance(w, 300) ? LEVEL_NOW : LEVEL_NEXT;
     c->has_slow_reads = world_chance(w, 200);
     c->clocks_jump = world_chance(w, 300);
     cluster_draw(c)->wall_offset_ns = world_between(w, -WALL_OFFSET_MAX_NS, WALL_OFFSET_MAX_NS);
-    if (c->old_program == LEVEL_NOW && world_chance(w, 150))
+    if (world_chance(w, 150))
         cluster_draw(c)->is_tiebreaker = true;
     for (struct sim_member *m = c->members; m < c->members + c->count; m++) {
         m->snapshot_count = (uint64_t)world_between(w, 1, world_chance(w, 200) ? 200 : 40);

@@ -3,7 +3,7 @@
  * One run of whole members. Clients and an operator use the cluster through phases of frequent faults (storms) and of rare ones. The
  * safety checks run all the time (rules.h, history.h). Then all faults end, and progress is checked (progress.c).
  *
- * A fleet run also has publishers of staged commits, replicas from its start, members of different sizes, and programs of recent releases.
+ * A fleet run also has publishers of staged commits, replicas from its start, and members of different sizes.
  */
 #ifndef TESTS_SIM_RUN_H
 #define TESTS_SIM_RUN_H

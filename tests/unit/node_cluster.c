@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Members without a process. */
+#include "raftd/node/internal.h"
 #include "tests/unit/node_cluster.h"
 
 #include <dirent.h>
@@ -231,6 +232,8 @@ void node_cluster_start(struct node_cluster *c, unsigned number)
     o.wal = m->wal;
     if (node_new(&o, &m->node, &error) != ST_OK)
         fail_msg("%s", error.text);
+    if (!m->node->state.members.level && !c->starts_at_zero)
+        m->node->state.members.level = LEVEL_NOW;
     members_fini(&initial);
     m->up = true;
 }
@@ -281,6 +284,8 @@ void node_cluster_init(struct node_cluster *c, uint64_t seed)
     for (unsigned i = 0; i < NODES; i++) {
         struct member_node *m = &c->nodes[i];
         m->number = i;
+        m->level = LEVEL_NOW;
+        m->closed_to = LEVEL_MIN;
         snprintf(m->path, sizeof m->path, "%s/n%u", c->root, i);
         assert_int_equal(mkdir(m->path, 0700), 0);
         m->disk = memory_disk_new();
@@ -519,11 +524,10 @@ static bool are_equal(const struct node_cluster *c)
     return true;
 }
 
-void node_cluster_upgrade(struct node_cluster *c, unsigned level)
+void node_cluster_restart(struct node_cluster *c)
 {
     for (unsigned i = 0; i < NODES; i++) {
         node_cluster_kill(c, i);
-        c->nodes[i].level = level;
         node_cluster_start(c, i);
     }
     for (unsigned i = 0; i < NODES; i++)

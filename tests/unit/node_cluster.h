@@ -49,7 +49,7 @@ struct member_node {
     int64_t ahead_ns;      /* its wall clock */
     int64_t told_ahead_ns; /* what it says of that; 0: nothing is wrong */
     unsigned told_clock;   /* so often */
-    unsigned level;        /* that its program knows, when it is started next; 0: the first release */
+    unsigned level;        /* that its program knows, when it is started next; at first LEVEL_NOW */
     bool stays_open;       /* its directory: it takes long until older programs are refused there */
     unsigned closed_to;    /* its directory: programs below that level cannot be started there */
     uint64_t memory_bytes;   /* that it publishes after its next start */
@@ -71,6 +71,7 @@ struct node_cluster {
     size_t pool_count;
     unsigned lost_percent, repeated_percent; /* of all messages */
     bool in_order;
+    bool starts_at_zero;                     /* the log begins at cluster version 0, as raftd's does; otherwise at LEVEL_NOW */
     unsigned election_ticks;                 /* of members that are started from now on; 0: few */
     int64_t retention_ns;                    /* of members that are started from now on; 0: they keep all history */
     unsigned trip_steps;                     /* messages arrive in one of so many steps, in_order; 0: in each */
@@ -91,8 +92,8 @@ void node_cluster_fini(struct node_cluster *c);
 void node_cluster_start(struct node_cluster *c, unsigned node);
 /* It tells the others of itself, and of what it knows, as raftd does when it starts: again until that is applied. */
 void node_cluster_publish(struct node_cluster *c, unsigned node);
-/* Restarts all members with a program of this cluster version, and lets them publish it. */
-void node_cluster_upgrade(struct node_cluster *c, unsigned level);
+/* Restarts all members, and lets them publish themselves. */
+void node_cluster_restart(struct node_cluster *c);
 /* As kill -9: what was written to files stays, what the storage thread had not begun is not done. */
 void node_cluster_kill(struct node_cluster *c, unsigned node);
 /* Some time passes: messages, jobs, ticks. */

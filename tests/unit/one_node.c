@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "raftd/node/core/clocks.h"
+#include "raftd/node/internal.h"
 #include "tests/unit/temp_dir.h"
 
 static char dir[120];
@@ -98,7 +100,9 @@ static int64_t now(void *arg)
 static int64_t wall_ns(void *arg)
 {
     (void)arg;
-    return wall_clock_ns;
+    if (wall_clock_ns)
+        return wall_clock_ns;
+    return node ? node->now_ns + 1 : 1;
 }
 
 void open_node(unsigned members, uint64_t seal_entries, bool stepped)
@@ -122,7 +126,7 @@ void open_node(unsigned members, uint64_t seal_entries, bool stepped)
                              .space_floor_bytes = SPACE_FLOOR_BYTES,
                              .space_low_bytes = space_low_bytes,
                              .compacts_under_pressure = history_gives_way,
-                             .level = level,
+                             .level = LEVEL_NOW,
                              .window_bytes_max = RAFT_WINDOW_BYTES_MAX,
                              .inflight_messages_max = 8,
                              .bounds = NODE_BOUNDS,
@@ -130,7 +134,7 @@ void open_node(unsigned members, uint64_t seal_entries, bool stepped)
                              .apply_turn_bytes = apply_turn_bytes,
                              .limits = KV_LIMITS,
                              .random_seed = 9,
-                             .catch_up = CATCH_UP_DONE, /* a publication would also raise the cluster version */
+                             .catch_up = CATCH_UP_DONE,
                              .force_new_cluster = force_new_cluster,
                              .corrupt_check_ns = corrupt_check_ns,
                              .send_fn = on_send,
@@ -159,13 +163,19 @@ void open_node(unsigned members, uint64_t seal_entries, bool stepped)
     o.wal = wal;
     node = NULL;
     assert_int_equal(node_new(&o, &node, &error) == ST_OK, !open_fails);
-    if (node)
-        node_run(node);
+    if (!node)
+        return;
+    if (!node->state.members.level) /* saves the entries of a publication and a raise */
+        node->state.members.level = level;
+    node->clocks->is_settled = true; /* the test plays no other member's clock */
+    node->clocks->poll_ns = INT64_MAX;
+    node_run(node);
 }
 
 void close_node(void)
 {
     node_free(node);
+    node = NULL;
     wal_close(wal);
     mvcc_close(store);
 }
@@ -173,7 +183,7 @@ void close_node(void)
 int set_up(void **state)
 {
     (void)state;
-    wall_clock_ns = 1;
+    wall_clock_ns = 0;
     assert_true(temp_dir_make(dir, sizeof dir, "node"));
     disk = memory_disk_new();
     sent_count = event_count = seals = jobs = unreadables = heals = 0;
@@ -185,7 +195,7 @@ int set_up(void **state)
     hashed_bytes_max = KEPT_HASH_STORE_BYTES_MAX;
     memtable_bytes_max = NODE_MEMTABLE_BYTES_MAX;
     history_gives_way = false;
-    level = 0;
+    level = LEVEL_NOW;
     corrupt_check_ns = 0;
     apply_turn_bytes = 0;
     force_new_cluster = open_fails = false;

@@ -30,14 +30,14 @@ extern unsigned event_count;
 extern struct mvcc_seal *seal; /* the last one */
 extern unsigned jobs;
 extern struct node_job *job; /* likewise: the storage thread is the test */
-extern unsigned level; /* that the program knows; set_up: 0 */
+extern unsigned level; /* the cluster version at which the log begins; set_up: LEVEL_NOW */
 extern uint64_t segment_bytes, space_low_bytes; /* of members opened from now on; set_up: small segments, no reserve */
 extern size_t apply_turn_bytes; /* the same; set_up: any */
 extern uint64_t hashed_bytes_max; /* the same; set_up: as in raftd */
 extern uint64_t memtable_bytes_max; /* of members opened from now on; set_up: as in raftd */
 extern int64_t corrupt_check_ns; /* the same; set_up: never */
 extern int64_t clock_ns; /* what the time is between ticks; 0: as of the last one */
-extern int64_t wall_clock_ns; /* what that says; set_up: 1 */
+extern int64_t wall_clock_ns; /* what that says; 0, as after set_up: it follows the ticks */
 extern unsigned unreadables;     /* times that an entry was found to depend on what cannot be read */
 extern uint64_t connected;       /* a bit a member */
 extern unsigned heals;           /* times that it would have begun anew */

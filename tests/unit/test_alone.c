@@ -183,7 +183,7 @@ static void a_removal_that_was_denied_does_not_count(void **state)
         entries[i]->term = 3;
         entries[i]->index = i + 1;
     }
-    level = LEVEL_0_2;
+    level = 0;
     open_node(3, UINT64_MAX, false);
     node_step(node, &(struct raft_message){
                         .type = RAFT_MSG_APPEND, .from = 2, .to = 1, .term = 3, .commit = count, .entries = entries, .entry_count = count});

@@ -402,9 +402,7 @@ static void lead_with_replica(void)
     char url[] = "http://replica:2380", *urls[] = {url};
     const struct member_change add = {MEMBER_ADD_REPLICA, REPLICA, urls, 1};
 
-    level = LEVEL_0_3;
     lead(3);
-    assert_int_equal(node_propose(node, NULL, COMMAND_LEVEL, slice_of("\x08\x05\x10\x7f", 4), INT64_MAX, on_done, NULL, NULL), ST_OK);
     pass_heard(30);
     assert_int_equal(node_change_members(node, NULL, &add, INT64_MAX, on_done, NULL, NULL), ST_OK);
 }

@@ -331,8 +331,8 @@ static void who_was_met_is_known_after_a_restart(void **state)
     (void)state;
     assert_int_equal(met_load(&back, dir_fd, &error), ST_OK);
     assert_int_equal(back.count, 0);
-    met_add(&m, PEER_MET_MAX, 7, 70, only_even_ones_are_dear, NULL);
-    met_add(&m, PEER_MET_MAX, 8, 80, only_even_ones_are_dear, NULL);
+    met_add(&m, 7, 70, only_even_ones_are_dear, NULL);
+    met_add(&m, 8, 80, only_even_ones_are_dear, NULL);
     assert_int_equal(met_save(&m, dir_fd, &error), ST_OK);
     assert_int_equal(met_load(&back, dir_fd, &error), ST_OK);
     assert_true(met_find(&back, 7) == 70 && met_find(&back, 8) == 80 && met_find(&back, 9) == 0);
@@ -346,7 +346,7 @@ static void a_damaged_file_is_refused(void **state)
     int fd;
 
     (void)state;
-    met_add(&m, PEER_MET_MAX, 7, 70, only_even_ones_are_dear, NULL);
+    met_add(&m, 7, 70, only_even_ones_are_dear, NULL);
     assert_int_equal(met_save(&m, dir_fd, &error), ST_OK);
     fd = openat(dir_fd, "met", O_RDWR);
     for (off_t at = 0; at < 32; at++) {
@@ -370,22 +370,12 @@ static void where_there_is_no_room_strangers_go(void **state)
 
     (void)state;
     for (uint64_t id = 1; id <= PEER_MET_MAX; id++)
-        met_add(&m, PEER_MET_MAX, id, 1, only_even_ones_are_dear, NULL);
-    met_add(&m, PEER_MET_MAX, 1000, 1, only_even_ones_are_dear, NULL);
+        met_add(&m, id, 1, only_even_ones_are_dear, NULL);
+    met_add(&m, 1000, 1, only_even_ones_are_dear, NULL);
     assert_int_equal(m.count, PEER_MET_MAX);
     assert_true(!met_find(&m, 1) && met_find(&m, 2) && met_find(&m, 3) && met_find(&m, 1000));
-    met_add(&m, PEER_MET_MAX, 1002, 1, only_even_ones_are_dear, NULL);
+    met_add(&m, 1002, 1, only_even_ones_are_dear, NULL);
     assert_true(met_find(&m, 2) && !met_find(&m, 3) && met_find(&m, 1002));
-}
-
-static void the_table_stays_readable_for_older_releases(void **state)
-{
-    struct met m = {0};
-
-    (void)state;
-    for (uint64_t id = 1; id <= PEER_MET_MAX; id++)
-        met_add(&m, PEER_MET_MAX_0_2, id, 1, only_even_ones_are_dear, NULL);
-    assert_int_equal(m.count, 64);
 }
 
 int main(void)
@@ -393,7 +383,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_joiner_is_who_has_its_urls),
         cmocka_unit_test(a_joiner_may_omit_replicas_but_no_other_member),
-        cmocka_unit_test(the_table_stays_readable_for_older_releases),
         cmocka_unit_test(a_name_and_its_address_are_one_url),
         cmocka_unit_test(flags_and_cluster_must_agree),
         cmocka_unit_test(who_knows_of_the_most_changes_decides),

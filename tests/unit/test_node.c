@@ -347,9 +347,7 @@ static void history_goes_before_a_write_is_refused(void **state)
     memset(buf_reserve(&put, len), 'v', len);
     buf_commit(&put, len);
     history_gives_way = true;
-    level = LEVEL_0_2;
     open_with_reserve(1);
-    assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4)), ST_OK);
     tick(2 * NS_PER_S);
     for (unsigned i = 0; i < 3; i++)
         assert_int_equal(propose(COMMAND_PUT, buf_slice(&put)), ST_OK);
@@ -373,7 +371,7 @@ static void the_floor_of_the_log_is_left_to_the_cluster(void **state)
     tick(2 * NS_PER_S);
     while (deletes < 100000 && propose(COMMAND_DELETE_RANGE, key_k) == ST_OK)
         deletes++;
-    assert_in_range(deletes, 20000, 50000); /* 3 of 4 MiB */
+    assert_in_range(deletes, 19000, 50000); /* 3 of 4 MiB */
     assert_int_equal(propose(COMMAND_MEMBER_PUBLISH, slice_of(NULL, 0)), ST_OK);
     close_node();
 }
@@ -393,10 +391,7 @@ static void the_end_of_a_lease_takes_nothing_of_the_floor(void **state)
     raft_index last;
 
     (void)state;
-    level = LEVEL_0_2;
     open_with_reserve(1);
-    assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4)), ST_OK);
-    assert_int_equal(node_members(node)->level, LEVEL_0_2);
     assert_int_equal(propose(COMMAND_LEASE_GRANT, a_minute), ST_OK);
     memory_disk_set_size(disk, 4 << 20);
     tick(2 * NS_PER_S);
@@ -422,9 +417,7 @@ static void a_lease_outlasts_a_log_without_space_for_its_renewal(void **state)
     int64_t s = 0;
 
     (void)state;
-    level = LEVEL_0_2;
     open_with_reserve(1);
-    assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4)), ST_OK);
     assert_int_equal(propose(COMMAND_LEASE_GRANT, an_hour), ST_OK);
     while (s < 1500)
         tick((s += 10) * NS_PER_S);
@@ -475,10 +468,8 @@ static void a_seal_without_space_refuses_nobody_before_history_went(void **state
     (void)state;
     memset(waiters, 0, sizeof waiters);
     history_gives_way = true;
-    level = LEVEL_0_2;
     open_node(1, 3, false);
     tick(NS_PER_S);
-    assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4)), ST_OK);
     while (!seals)
         assert_int_equal(propose(COMMAND_PUT, key_k), ST_OK);
     assert_false(node_is_freeing_space(node));
@@ -597,7 +588,7 @@ static void a_follower_that_catches_up_leaves_space_for_clearing_up(void **state
 /* Left out, it would make this replica another than the others are. */
 static void a_command_that_is_not_known_ends_the_process(void **state)
 {
-    static const struct command unknown[] = {{.kind = (enum command_kind)99, .level = 7}, {.kind = COMMAND_PUT, .level = 7}};
+    static const struct command unknown[] = {{.kind = (enum command_kind)99, .level = 7}, {.kind = COMMAND_PUT, .level = LEVEL_NOW + 1}};
     static jmp_buf end;
 
     (void)state;

@@ -383,6 +383,7 @@ static void a_stalled_leader_waits_as_long_as_an_election_among_the_others_takes
     pass_heard(10);
     assert_int_equal(put(&w, 1), ST_OK);
     node_run(node);
+    node_cancel(node, w.request); /* otherwise a fence follows, whose acknowledgement would be measured too */
     pass_heard(50);
     others_store();
     pass_heard((RAFT_ELECTION_SYNCS - 1) * 50);

@@ -172,25 +172,19 @@ static void a_greeting_in_another_version_is_known_as_one(void **state)
     buf_fini(&b);
 }
 
-/* Byte for byte: programs of level 0 take no other. */
-static void who_tells_no_level_greets_as_the_first_release(void **state)
+/* A peer must be told that it is too old, and 0.11.0 tries this protocol first. */
+static void protocol_3_is_read_as_cluster_version_0(void **state)
 {
-    static const uint8_t expected[] = {1, 0, 0, 0, 'R', 'F', 'T', 'P', 3, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0,
+    static const uint8_t greeting[] = {1, 0, 0, 0, 'R', 'F', 'T', 'P', 3, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0,
                                        0, 0, 0, 0, 3, 0, 0, 0,   0,   0,   0,   0, 4, 0, 0, 0, 0, 0, 0, 0, 1, 1, 0, 'u'};
-    struct greeting g = {PEER_PROTOCOL_OLD, 1, 2, 3, 4, {"u"}, 1, 7}, back = {0};
-    struct buf b = {0};
+    static const uint8_t question[] = {FRAME_QUESTION, 0, 0, 0, 'R', 'F', 'T', 'P', 3, 0, 0, 0};
+    struct greeting g;
+    unsigned level = 99;
 
     (void)state;
-    frame_append_greeting(&b, &g);
-    assert_int_equal(buf_len(&b), FRAME_HEADER_BYTES + sizeof expected);
-    assert_memory_equal(b.data + FRAME_HEADER_BYTES, expected, sizeof expected);
-    assert_int_equal(frame_decode_greeting(slice_of(b.data + FRAME_HEADER_BYTES, sizeof expected), &back), ST_OK);
-    assert_int_equal(back.level, 0);
-    buf_clear(&b);
-    frame_append_question(&b, 0);
-    assert_int_equal(buf_len(&b), FRAME_HEADER_BYTES + 12);
-    assert_memory_equal(b.data + FRAME_HEADER_BYTES + 4, "RFTP\3\0\0", 8);
-    buf_fini(&b);
+    assert_int_equal(frame_decode_greeting(slice_of(greeting, sizeof greeting), &g), ST_OK);
+    assert_true(g.from == 2 && g.level == 0);
+    assert_true(frame_decode_question(slice_of(question, sizeof question), &level) && level == 0);
 }
 
 static void a_greeting_that_is_cut_or_has_no_incarnation_is_none(void **state)
@@ -342,7 +336,7 @@ int main(void)
         cmocka_unit_test(proposed_entries_have_no_index_yet),
         cmocka_unit_test(a_greeting_and_a_refusal_come_back),
         cmocka_unit_test(a_greeting_in_another_version_is_known_as_one),
-        cmocka_unit_test(who_tells_no_level_greets_as_the_first_release),
+        cmocka_unit_test(protocol_3_is_read_as_cluster_version_0),
         cmocka_unit_test(a_greeting_that_is_cut_or_has_no_incarnation_is_none),
         cmocka_unit_test(a_question_its_answer_and_a_dismissal_come_back),
         cmocka_unit_test(a_part_of_a_frame_wants_more_bytes),

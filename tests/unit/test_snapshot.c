@@ -606,7 +606,7 @@ static unsigned begin_with_compactions(unsigned election_ticks)
     node_cluster_init(&c, 4);
     c.in_order = true;
     c.election_ticks = election_ticks;
-    node_cluster_upgrade(&c, LEVEL_NOW);
+    node_cluster_restart(&c);
     node_cluster_steps(&c, 100);
     return node_cluster_elect(&c);
 }

@@ -157,18 +157,8 @@ static int compare_texts(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* The first release knows no https. It is no member where there is a level, nor of a cluster that was founded with https. */
-static bool all_know_https(const struct members *m)
-{
-    for (unsigned i = 0; i < m->count; i++)
-        for (unsigned k = 0; k < m->list[i].peer_url_count; k++)
-            if (slice_has_prefix(slice_of_text(m->list[i].peer_urls[k]), slice_of_text("https://")))
-                return true;
-    return m->level >= LEVEL_0_2;
-}
-
 /* etcd's rules for them (types.NewURLs); and what not every member could dial is refused, too. */
-static bool take_urls(const struct api *a, char *const *texts, size_t count, struct peer_urls *ret_urls)
+static bool take_urls(char *const *texts, size_t count, struct peer_urls *ret_urls)
 {
     if (count < 1 || count > MEMBER_URLS_MAX)
         return false;
@@ -184,8 +174,8 @@ static bool take_urls(const struct api *a, char *const *texts, size_t count, str
             return false;
         memcpy(word, text, len);
         word[len] = 0;
-        if (!strstr(word, "://") || !slice_is_utf8(slice_of_text(word)) || url_parse(word, &url, &error) != ST_OK || (!url.is_unix && word[len - 1] == '/') ||
-            (url.tls && !all_know_https(node_members(a->node))) || (url.tls && url.is_unix && node_members(a->node)->level < LEVEL_0_3))
+        if (!strstr(word, "://") || !slice_is_utf8(slice_of_text(word)) || url_parse(word, &url, &error) != ST_OK ||
+            (!url.is_unix && word[len - 1] == '/'))
             return false;
         url_format(&url, ret_urls->texts[i], sizeof ret_urls->texts[i]);
         ret_urls->list[i] = ret_urls->texts[i];
@@ -214,7 +204,7 @@ void api_member_add(struct api *a, struct grpc_call *call, struct slice message)
     Etcdserverpb__MemberAddRequest *r = proto_unpack_masked(&etcdserverpb__member_add_request__descriptor, message, &a->arena);
     struct member_change c = {.kind = r && r->isreplica ? MEMBER_ADD_REPLICA : r && r->islearner ? MEMBER_ADD_LEARNER : MEMBER_ADD};
     struct peer_urls urls;
-    bool valid = r && take_urls(a, r->peerurls, r->n_peerurls, &urls);
+    bool valid = r && take_urls(r->peerurls, r->n_peerurls, &urls);
 
     arena_reset(&a->arena);
     if (!valid) {
@@ -232,7 +222,7 @@ void api_member_update(struct api *a, struct grpc_call *call, struct slice messa
     Etcdserverpb__MemberUpdateRequest *r = proto_unpack_masked(&etcdserverpb__member_update_request__descriptor, message, &a->arena);
     struct member_change c = {.kind = MEMBER_UPDATE, .id = r ? r->id : 0};
     struct peer_urls urls;
-    bool valid = r && take_urls(a, r->peerurls, r->n_peerurls, &urls);
+    bool valid = r && take_urls(r->peerurls, r->n_peerurls, &urls);
 
     arena_reset(&a->arena);
     if (!valid) {

@@ -176,7 +176,7 @@ int64_t compaction_propose_due(struct node *n)
     (void)retention_due(&n->compaction->recent, n->now_ns, mvcc_revision(n->state.store), NULL, &recent_ns);
     if (next_ns > recent_ns)
         next_ns = recent_ns;
-    if (n->compaction->is_proposed || !command_is_enabled(&n->state, command_row_of(COMMAND_COMPACT)))
+    if (n->compaction->is_proposed || !version_allows_writes(n))
         return next_ns;
     is_under_pressure = !rev || n->last_status.role != RAFT_LEADER;
     if (is_under_pressure)

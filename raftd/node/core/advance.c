@@ -10,7 +10,7 @@
 #define BLOCKED_ELECTIONS (RAFT_LINK_STALL_ELECTIONS + 1) /* until the next connection would be found blocked too */
 #define HUNG_ELECTIONS (RAFT_SYNC_ELECTIONS_MAX + 1)
 
-/* In a heartbeat's hint_term. Releases up to 0.7.0 send 0, and ignore it. */
+/* In a heartbeat's hint_term. */
 enum { LEADER_RENEWS_NO_LEASES = 1, LEADER_IS_STUCK = 2 };
 
 static struct raft_status status_of(const struct node *n)

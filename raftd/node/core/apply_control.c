@@ -88,23 +88,12 @@ bool node_has_pending_work(const struct node *n)
  * Without another copy of a corrupt record, a logged write that depends on it would stop the apply loop for good. So small clusters
  * reject such a write before it is proposed. So does a member that knows of corruption and may be about to repair itself.
  */
-static bool checks_readability(const struct node *n)
+bool apply_checks_proposal(const struct node *n)
 {
     return n->state.members.conf.voter_count < HEALING_MEMBERS_MIN || mvcc_is_damaged(n->state.store);
 }
 
-/* The apply has a budget from cluster version 6 on, and the whole write gate from version 8 on. Until then, only the proposer checks. */
-static bool previews(const struct node *n, const struct command_row *row)
-{
-    return row && row->preview_fn && n->state.members.level < LEVEL_0_6;
-}
-
-bool apply_checks_proposal(const struct node *n, const struct command_row *row)
-{
-    return checks_readability(n) || previews(n, row);
-}
-
-enum status apply_foresee(struct node *n, const struct principal *who, const struct proposal *p)
+enum status apply_foresee(struct node *n, const struct proposal *p)
 {
     const struct command_row *row = command_row_of(p->kind);
     const ProtobufCMessage *request;
@@ -112,13 +101,11 @@ enum status apply_foresee(struct node *n, const struct principal *who, const str
 
     if (n->applying->awaits_record && !row->is_vital)
         return ST_CORRUPT;
-    if (!row->foresee_fn || !apply_checks_proposal(n, row))
+    if (!row->foresee_fn || !apply_checks_proposal(n))
         return ST_OK;
     request = proposal_decode(p, &n->arena);
-    if (request && checks_readability(n))
+    if (request)
         st = command_foresee(&n->state, row, request);
-    if (request && st == ST_OK && previews(n, row))
-        st = command_preview(&n->state, row, request, who);
     arena_reset(&n->arena);
     return st;
 }

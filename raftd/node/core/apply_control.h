@@ -43,10 +43,10 @@ void apply_on_restored(struct node *n);
 
 /*
  * Checks a proposal against the current store. Returns ST_CORRUPT or ST_IO if applying it would have to wait for a record. Also fails if
- * it exceeds a fixed limit of kv_budget.h, or below cluster version 8 like command_preview.
+ * it exceeds a fixed limit of kv_budget.h.
  */
-enum status apply_foresee(struct node *n, const struct principal *who, const struct proposal *p) MUST_CHECK;
+enum status apply_foresee(struct node *n, const struct proposal *p) MUST_CHECK;
 /* Returns whether apply_foresee reads the store. */
-bool apply_checks_proposal(const struct node *n, const struct command_row *row);
+bool apply_checks_proposal(const struct node *n);
 
 #endif

@@ -33,7 +33,7 @@ static bool can_compare(const struct node *n)
 {
     const struct members *m = &n->state.members;
 
-    return m->level >= LEVEL_0_2 && m->count - members_replica_count(m) + node_is_replica(n) >= WALL_CLOCKS_MIN;
+    return m->count - members_replica_count(m) + node_is_replica(n) >= WALL_CLOCKS_MIN;
 }
 
 void clocks_begin(struct node *n)

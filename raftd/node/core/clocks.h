@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The timestamps of writes. From LEVEL_0_2 on, members poll each other's wall clocks. A member whose clock is wrong stamps writes with
+ * The timestamps of writes. Members poll each other's wall clocks. A member whose clock is wrong stamps writes with
  * the majority's time (wall_clock.h).
  *
  * The offsets are unknown after a start and after the clock was set. Writes then wait for responses, but only briefly, because other

@@ -123,7 +123,7 @@ uint64_t node_index_bytes(const struct node *n)
 
 bool node_compacts_under_pressure(const struct node *n)
 {
-    return n->options.compacts_under_pressure && command_is_enabled(&n->state, command_row_of(COMMAND_COMPACT));
+    return n->options.compacts_under_pressure;
 }
 
 uint64_t node_live_index_bytes(const struct node *n)
@@ -242,16 +242,14 @@ void node_update_lease_clock(struct node *n)
     lease_clock_update(&n->lease_clock, sample_clocks(n), counts && !n->options.is_frozen);
 }
 
-enum status node_decode_state(struct node *n, struct slice metadata)
-{
-    RETURN_IF_ERROR(state_decode(&n->state, metadata));
-    n->options.limits.level = n->state.members.level;
-    return ST_OK;
-}
-
 bool node_tell_voters(const struct node *n, raft_index index, const struct raft_conf *conf)
 {
     return !n->options.voters_fn || n->options.voters_fn(n->options.arg, index, members_voters(conf)) || PLANTED(voters_kept_late);
+}
+
+bool version_allows_writes(const struct node *n)
+{
+    return n->state.members.level >= LEVEL_MIN;
 }
 
 bool version_is_persisted(const struct node *n, unsigned level)
@@ -259,19 +257,6 @@ bool version_is_persisted(const struct node *n, unsigned level)
     if (!level || !n->options.level_fn)
         return true;
     return n->options.level_fn(n->options.arg, level) || PLANTED(level_kept_late);
-}
-
-/* A member without a name has not published its version yet, and does not count. */
-bool version_is_upcoming(const struct node *n, unsigned level)
-{
-    const struct members *m = &n->state.members;
-
-    if (level > n->options.level || n->options.holds_level || version_is_held(m))
-        return false;
-    for (unsigned i = 0; i < m->count; i++)
-        if (m->list[i].name && *m->list[i].name && m->list[i].level < level)
-            return false;
-    return true;
 }
 
 /* ---- jobs: they stay listed until they are done, so that node_free can release what they hold ---- */

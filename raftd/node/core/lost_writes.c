@@ -9,8 +9,7 @@
  *     the same member.
  * On an idle cluster no such entry arrives, so the member proposes a fence: an empty write.
  *
- * Two kinds of proposals have an unknown outcome and wait for their deadline: those that a snapshot may contain, and those made at
- * cluster version 0. A leader of release 0.1 forwards late proposals to its successor.
+ * A proposal that a snapshot may contain has an unknown outcome, and waits for its deadline.
  */
 #include "raftd/node/internal.h"
 
@@ -22,16 +21,6 @@
 #define FENCE_NS (250 * NS_PER_MS)
 #define FENCE_DOUBLINGS_MAX 4 /* the timeout is then about that of a request */
 
-static bool can_retry(const struct node *n)
-{
-    return n->state.members.level >= LEVEL_0_2 || PLANTED(offered_among_old);
-}
-
-void lost_writes_configure(struct node *n)
-{
-    raft_set_proposes_anew(n->raft, can_retry(n));
-}
-
 void lost_writes_on_proposed(struct node *n, struct node_request *r)
 {
     struct raft_status st;
@@ -39,7 +28,7 @@ void lost_writes_on_proposed(struct node *n, struct node_request *r)
     raft_get_status(n->raft, &st);
     r->term = st.hard.term;
     r->taken_ns = n->now_ns;
-    request_move(can_retry(n) ? &n->requests->offered : &n->requests->undecided, r);
+    request_move(&n->requests->offered, r);
 }
 
 /* Proposes a copy: the log's thread may still use the old entry, with its old index. */

@@ -11,7 +11,7 @@
 #include "raftd/node/core/requests.h"
 #include "raftd/state/members/membership.h"
 
-/* A leader's refusal travels as a number, and the first release has its own table. */
+/* A leader's refusal travels as a number, and each release has its own table. */
 _Static_assert(ST_CONF_PENDING == 51 && ST_UNKNOWN_ERROR == 56, "rows of STATUS_MAP have moved: new ones go to its end");
 
 /* Of what is asked for, and of what is asked for again. */
@@ -43,7 +43,7 @@ enum status node_change_members(struct node *n, const struct principal *who, con
     struct membership_entry e = {.change = *change,
                                  .learners_max = n->options.learners_max,
                                  .origin = n->options.member_id,
-                                 .principal = slice_of(principal, n->state.members.level < LEVEL_0_2 ? 0 : principal_encode(who, principal))};
+                                 .principal = slice_of(principal, principal_encode(who, principal))};
     enum status st = requests_admit(n);
     struct node_request *r;
 
@@ -55,6 +55,8 @@ enum status node_change_members(struct node *n, const struct principal *who, con
         return st;
     r = request_new(n, deadline_ns, done_fn, arg, &n->requests->changing);
     number_change(n, r, &e);
+    if (!version_allows_writes(n) && change->kind != MEMBER_REMOVE) /* a removal may be what the raise waits for */
+        request_move(&n->requests->early, r);
     if (ret_request)
         *ret_request = r;
     return ST_OK;

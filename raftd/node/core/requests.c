@@ -180,37 +180,29 @@ enum status requests_admit(const struct node *n)
     return n->requests->waiting >= n->options.bounds.pending_max ? ST_TOO_MANY_REQUESTS : ST_OK;
 }
 
-/*
- * Above level 0 a header has a principal field, and an empty one marks the command as the member's own, which is not authorized. So a
- * client's command that waits for a cluster version must name its client too: this member may merely lag behind.
- */
-static unsigned header_level(const struct node *n, const struct command_row *row)
+/* A fence is empty and gets no budget. It may precede the raise to LEVEL_MIN, and release 0.1.0 would read a budget as the request. */
+static unsigned header_level(const struct command_row *row, struct slice payload)
 {
-    if (row->has_budget && n->state.members.level >= LEVEL_0_4)
-        return COMMAND_BUDGET_LEVEL;
-    if (row->since > LEVEL_0_2)
-        return row->since;
-    return row->since || n->state.members.level >= LEVEL_0_2 ? COMMAND_PRINCIPAL_LEVEL : 0;
+    return row->has_budget && payload.len ? COMMAND_BUDGET_LEVEL : COMMAND_PRINCIPAL_LEVEL;
 }
 
 /* The quota is an option of each member, so the limits that depend on it need it in the log. */
 static unsigned quota_log2(const struct node *n)
 {
-    return n->options.quota_bytes && n->state.members.level >= LEVEL_0_4 ? 63u - (unsigned)__builtin_clzll(n->options.quota_bytes) : 0;
+    return n->options.quota_bytes ? 63u - (unsigned)__builtin_clzll(n->options.quota_bytes) : 0;
 }
 
 struct node_request *request_new_write(struct node *n, const struct principal *who, enum command_kind kind, struct slice payload,
                                        int64_t deadline_ns, node_done_fn done_fn, void *arg)
 {
     uint8_t principal[PRINCIPAL_BYTES_MAX];
-    unsigned level = header_level(n, command_row_of(kind));
     struct command header = {.kind = kind,
-                             .level = level,
+                             .level = header_level(command_row_of(kind), payload),
                              .quota_log2 = quota_log2(n),
                              .origin = n->options.member_id,
                              .request = requests_next_id(n),
                              .time_ns = clocks_now(n),
-                             .principal = slice_of(principal, level ? principal_encode(who, principal) : 0)};
+                             .principal = slice_of(principal, principal_encode(who, principal))};
     struct node_request *r;
 
     if (command_bytes(&header, payload.len) > n->options.bounds.command_bytes_max && !PLANTED(own_command_unbounded))

@@ -64,7 +64,7 @@ struct requests {
     unsigned proposals_pending;
     uint64_t proposals_failed;
     struct request_list untimed;   /* wait for the wall time (clocks.h) */
-    struct request_list early;     /* wait for a cluster version that is about to take effect */
+    struct request_list early;     /* writes and member changes that wait for LEVEL_MIN */
     struct request_list proposing; /* are passed to Raft in the next run */
     struct request_list offered;   /* accepted by Raft, in that order (lost_writes.c) */
     struct request_list undecided; /* the outcome is unknown; they wait for their deadline */
@@ -127,8 +127,6 @@ uint64_t requests_next_id(struct node *n);
 
 /* ---- lost_writes.c ---- */
 
-/* Tells Raft whether this member retries lost proposals. Call it before proposing. */
-void lost_writes_configure(struct node *n);
 void lost_writes_on_proposed(struct node *n, struct node_request *r);
 /* Retries the proposals that an applied entry proves lost. `own` is the request that waits for the entry, or NULL. */
 void lost_writes_on_applied(struct node *n, raft_term term, const struct node_request *own);

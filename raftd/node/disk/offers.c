@@ -26,13 +26,10 @@ static bool is_disk_prompt(const struct node *n)
     return l->sync_ns <= OFFER_SYNC_NS_MAX;
 }
 
-/*
- * A proposer limits a write by its own index, and below cluster version 8 it also tries the write on its own store. A leader that lacks an
- * acknowledged delete could reject a write that fits by now.
- */
+/* A proposer limits a write by its own index. A leader that lacks an acknowledged delete could reject a write that fits by now. */
 static bool proposers_depend_on_keys(const struct node *n)
 {
-    return n->state.members.level < LEVEL_0_6 || node_live_index_bytes(n) > node_voter_plan(n).index_bytes / 2;
+    return node_live_index_bytes(n) > node_voter_plan(n).index_bytes / 2;
 }
 
 void offers_on_tick(struct node *n)

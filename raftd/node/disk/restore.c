@@ -15,7 +15,7 @@ static enum status restore_members(struct node *n, struct slice state, struct er
     enum status st = ST_OK;
 
     if (state.len) {
-        st = node_decode_state(n, state);
+        st = state_decode(&n->state, state);
         if (st == ST_OK && n->state.members.level > n->options.level)
             return error_set(ret_error, ST_BAD_ARGUMENT,
                              "store: the cluster version is %u, but raftd %s supports only up to %u; start a newer version of raftd",

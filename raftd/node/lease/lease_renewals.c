@@ -36,12 +36,9 @@ struct lease_batch {
 enum status node_request_lease(struct node *n, enum lease_question question, int64_t id, int64_t deadline_ns, node_done_fn done_fn,
                                void *arg, struct node_request **ret_request)
 {
-    const struct command_row *row = command_row_of(COMMAND_LEASE_KEEP_ALIVE);
     struct node_request *r;
 
     RETURN_IF_ERROR(requests_admit(n));
-    if (!command_is_enabled(&n->state, row) && !version_is_upcoming(n, row->since))
-        return ST_UNKNOWN_METHOD;
     r = request_new(n, deadline_ns, done_fn, arg, &n->requests->asking_leases);
     r->lease = id;
     r->question = question;
@@ -103,7 +100,7 @@ void renewals_send(struct node *n)
 
     if (!TAILQ_EMPTY(&q->asked_leases) && n->now_ns >= n->lessor->ask_again_ns)
         renewals_retry(n);
-    if (TAILQ_EMPTY(&q->asking_leases) || !command_is_enabled(&n->state, command_row_of(COMMAND_LEASE_KEEP_ALIVE)))
+    if (TAILQ_EMPTY(&q->asking_leases) || !version_allows_writes(n))
         return;
     raft_get_status(n->raft, &st);
     if (!st.leader || awaits_slow_link(q))

@@ -40,30 +40,22 @@ static struct index_bytes allowance(const struct node *n, const struct principal
     return result;
 }
 
-struct key_search {
-    const struct mvcc *store;
-    bool may_add_key, names_lock;
-};
-
-static void note_key(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
+static void note_key(void *is_named, enum key_use use, const struct mvcc_span *span, int64_t lease)
 {
-    struct key_search *s = arg;
-
     (void)lease;
-    s->names_lock |= use == KEYS_READ && staging_is_lock(span->from);
-    s->may_add_key |= use == KEYS_PUT && (!span->point || index_key_is_new(s->store, span->from));
+    *(bool *)is_named |= use == KEYS_READ && staging_is_lock(span->from);
 }
 
 /* A rollback may restore keys that a compaction has removed. That of a rollout names its lock. */
-static struct key_search search_keys(struct node *n, const struct proposal *p)
+static bool names_lock(struct node *n, const struct proposal *p)
 {
     const ProtobufCMessage *request = proposal_decode(p, &n->arena);
-    struct key_search s = {.store = n->state.store};
+    bool is_named = false;
 
     if (request)
-        command_row_of(p->kind)->spans_fn(request, note_key, &s);
+        command_row_of(p->kind)->spans_fn(request, note_key, &is_named);
     arena_reset(&n->arena);
-    return s;
+    return is_named;
 }
 
 /* A tree move or a commit can add any amount. Other writes add at most their own size, and that again for a lease. */
@@ -78,20 +70,15 @@ static bool may_reach_limit(const struct node *n, const struct proposal *p)
 
 enum status index_limit_check(struct node *n, const struct principal *who, const struct proposal *p)
 {
-    struct key_search s;
+    struct index_bytes left;
+    bool is_repair;
 
-    if (p->kind == COMMAND_LEASE_GRANT) { /* locks and staged commits need leases, so a grant is a repair unless leases fill the index */
-        bool is_repair = LEASE_MEMORY_FACTOR * n->state.leases.bytes < node_voter_plan(n).index_bytes;
-        struct index_bytes left = allowance(n, who);
-        uint64_t left_bytes = is_repair ? left.repairs : left.new_keys;
-        return left_bytes ? ST_OK : ST_INDEX_FULL;
-    }
-    if (n->state.members.level >= LEVEL_0_5 || !may_reach_limit(n, p) || allowance(n, NULL).new_keys)
+    if (p->kind != COMMAND_LEASE_GRANT)
         return ST_OK;
-    s = search_keys(n, p);
-    if (s.names_lock && allowance(n, NULL).repairs)
-        return ST_OK;
-    return s.may_add_key ? ST_INDEX_FULL : ST_OK;
+    /* Locks and staged commits need leases, so a grant is a repair unless leases fill the index. */
+    is_repair = LEASE_MEMORY_FACTOR * n->state.leases.bytes < node_voter_plan(n).index_bytes;
+    left = allowance(n, who);
+    return (is_repair ? left.repairs : left.new_keys) ? ST_OK : ST_INDEX_FULL;
 }
 
 /* Rollbacks and locks must still work when other new keys are refused. */
@@ -99,7 +86,7 @@ static bool counts_new_keys_as_repairs(struct node *n, const struct principal *w
 {
     if (who && who->rollback_rev)
         return true;
-    return p->kind != COMMAND_PUT && search_keys(n, p).names_lock;
+    return p->kind != COMMAND_PUT && names_lock(n, p);
 }
 
 void index_limit_set_ceilings(struct node *n, const struct principal *who, const struct proposal *p, struct node_request *r)
@@ -109,11 +96,6 @@ void index_limit_set_ceilings(struct node *n, const struct principal *who, const
     if (!may_reach_limit(n, p))
         return;
     left = allowance(n, who);
-    if (n->state.members.level < LEVEL_0_5) {
-        if (p->kind == COMMAND_MOVE)
-            command_set_budget(r->entry, u64_min(left.new_keys, node_command_memory(n)), node_command_disk(n));
-        return;
-    }
     if (counts_new_keys_as_repairs(n, who, p))
         left.new_keys = left.repairs;
     left.new_keys += n->state.members.index_growth;

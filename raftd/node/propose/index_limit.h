@@ -9,7 +9,7 @@
 #include "raftd/node/core/requests.h"
 #include "raftd/state/commands/command_table.h"
 
-/* Returns ST_INDEX_FULL for a proposal that has no ceilings to stop it: a lease grant, or a write below cluster version 7. */
+/* Returns ST_INDEX_FULL for a lease grant that does not fit. It has no ceilings to stop it. */
 enum status index_limit_check(struct node *n, const struct principal *who, const struct proposal *p) MUST_CHECK;
 /* Writes the ceilings into a new request's command, unless the index is far from its limit. */
 void index_limit_set_ceilings(struct node *n, const struct principal *who, const struct proposal *p, struct node_request *r);

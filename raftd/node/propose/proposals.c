@@ -67,7 +67,7 @@ static size_t payload_bytes_max(const struct node *n, const struct proposal *p)
 {
     const Etcdserverpb__PutRequest *put = p->kind == COMMAND_PUT ? (const Etcdserverpb__PutRequest *)p->request : NULL;
     struct slice directory;
-    bool is_chunk = put && n->options.limits.level >= LEVEL_0_4 && staging_parse(bytes_of(&put->key), &directory);
+    bool is_chunk = put && staging_parse(bytes_of(&put->key), &directory);
 
     return kv_request_bytes_max(&n->options.limits) + (is_chunk ? STAGING_EXTRA_BYTES : 0);
 }
@@ -89,9 +89,8 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
 {
     const struct command_row *row = command_row_of(p->kind);
     struct node_request *r;
-    bool is_early = row && !command_is_enabled(&n->state, row);
-    bool is_supported = row && (!is_early || version_is_upcoming(n, row->since));
-    enum status st = is_supported ? space_admit(n, row, p->payload) : ST_UNKNOWN_METHOD;
+    bool is_early = !version_allows_writes(n) && p->kind != COMMAND_MEMBER_PUBLISH && p->kind != COMMAND_LEVEL;
+    enum status st = row ? space_admit(n, row, p->payload) : ST_UNKNOWN_METHOD;
 
     lessor_expire_due(n);
     if (n->requests->stopping)
@@ -109,7 +108,7 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
     if (is_overloaded(n))
         return ST_TOO_MANY_REQUESTS;
     RETURN_IF_ERROR(index_limit_check(n, who, p));
-    RETURN_IF_ERROR(apply_foresee(n, who, p));
+    RETURN_IF_ERROR(apply_foresee(n, p));
     r = request_new_write(n, who, p->kind, p->payload, deadline_ns, done_fn, arg);
     if (!r)
         return ST_REQUEST_TOO_LARGE;
@@ -232,13 +231,11 @@ void requests_send_expiries(struct node *n)
     lessor_expire_due(n);
     if (!n->lessor->ending || TAILQ_EMPTY(&n->requests->proposing)) /* an earlier call may have queued some */
         return;
-    lost_writes_configure(n);
     send_writes(n);
 }
 
 void requests_send(struct node *n)
 {
-    lost_writes_configure(n);
     send_writes(n);
     changes_send(n);
     renewals_send(n);
@@ -247,19 +244,16 @@ void requests_send(struct node *n)
 
 void requests_on_level(struct node *n)
 {
-    struct requests *q = n->requests;
-    struct node_request *r, *next;
+    struct node_request *r;
 
-    for (r = TAILQ_FIRST(&q->early); r; r = next) {
-        struct command c;
-        const struct command_row *row = command_parse(r->entry, &c) ? command_row_of(c.kind) : NULL;
-        next = TAILQ_NEXT(r, link);
-        if (command_is_enabled(&n->state, row))
-            request_move(&q->proposing, r);
-        else if (!version_is_upcoming(n, row->since))
-            request_move(&q->ending, r);
+    while (version_allows_writes(n) && (r = TAILQ_FIRST(&n->requests->early))) {
+        request_move(r->change ? &n->requests->changing : &n->requests->proposing, r);
+        if (!r->change) {
+            command_set_time(r->entry, clocks_now(n)); /* the clock may have been corrected meanwhile */
+            clocks_hold(n, r);
+        }
+        n->options.work_fn(n->options.arg);
     }
-    requests_finish_ending(n, ST_UNKNOWN_METHOD);
 }
 
 void requests_on_leader(struct node *n, raft_id before, raft_id now)

@@ -189,13 +189,13 @@ static enum status propose(struct node *n, struct due_rollback *d, const struct 
     const struct command_row *row = command_row_of(p->kind);
     struct principal who = {.rollback_rev = d->rev, .rollback_author = author};
     bool runs = d->attempt == ROLLBACK_RUN;
-    const struct principal *as = runs && n->state.members.level >= LEVEL_0_4 ? &who : NULL;
+    const struct principal *as = runs ? &who : NULL;
     struct node_request *request;
 
     if (command_is_blocked(&n->state, row))
         return ST_CORRUPT_CLUSTER;
     RETURN_IF_ERROR(space_admit(n, row, p->payload));
-    RETURN_IF_ERROR(apply_foresee(n, as, p));
+    RETURN_IF_ERROR(apply_foresee(n, p));
     request = request_new_write(n, as, p->kind, p->payload, INT64_MAX, on_done, n);
     if (!request)
         return ST_REQUEST_TOO_LARGE;
@@ -348,7 +348,7 @@ int64_t rollback_on_tick(struct node *n)
 {
     struct rollback *r = n->rollback;
     int64_t start_ns;
-    bool is_ready = !n->requests->stopping && n->state.members.level >= LEVEL_0_2 && n->clocks->is_settled;
+    bool is_ready = !n->requests->stopping && version_allows_writes(n) && n->clocks->is_settled;
 
     if (!is_ready || !lessor_is_primary(n))
         return INT64_MAX;        /* a tick comes anyway */

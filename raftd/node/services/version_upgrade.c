@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Publishes this member's version and locks older programs out of its data directory. The leader also proposes the upgrade. */
+/* Publishes this member's version and locks older programs out of its data directory. It also proposes the upgrade. */
 #include "raftd/node/services/version_upgrade.h"
 
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "common/cleanup.h"
 #include "common/planted.h"
@@ -59,7 +60,7 @@ bool version_upgrade_admits(struct node *n, const struct raft_entry *e)
 /* Returns the version that this member advertises. */
 static unsigned advertised_version(const struct node *n)
 {
-    return n->options.holds_level && n->state.members.level < n->options.level ? n->state.members.level : n->options.level;
+    return n->options.holds_level ? MAX(n->state.members.level, LEVEL_MIN) : n->options.level;
 }
 
 static enum status propose_record(struct node *n, const struct principal *who, const struct member *self, const struct level_hold *hold,
@@ -209,15 +210,44 @@ static void on_raised(void *arg, enum status st, struct slice answer)
     n->upgrade->is_raising = false;
 }
 
-static void raise_version(struct node *n, unsigned level)
+static void propose_version(struct node *n, unsigned level)
 {
     Raftfs__State__LevelRaise r = RAFTFS__STATE__LEVEL_RAISE__INIT;
 
-    if (n->last_status.role != RAFT_LEADER || n->upgrade->is_raising || !all_are_ready(&n->state.members, level))
+    if (n->upgrade->is_raising)
         return;
     r.level = level;
     r.judged = mvcc_applied_index(n->state.store);
     n->upgrade->is_raising = propose_message(n, COMMAND_LEVEL, &r.base, on_raised) == ST_OK;
+}
+
+/*
+ * Returns a peer that may have last run release 0.1.0, or NULL. That release publishes neither a version nor its memory. It would skip
+ * the raise and all newer commands, and so diverge.
+ */
+static const struct member *find_first_release(const struct node *n)
+{
+    const struct members *m = &n->state.members;
+
+    for (const struct member *row = m->list; !m->level && row < m->list + m->count; row++)
+        if (row->id != n->options.member_id && row->incarnation && !row->level && !row->memory_bytes)
+            return row;
+    return NULL;
+}
+
+/* Any member raises the cluster to LEVEL_MIN, whatever is held and whoever is absent. Releases 0.2.0 to 0.7.0 exit at that entry. */
+static void raise_to_minimum(struct node *n)
+{
+    const struct member *old = find_first_release(n);
+
+    if (!old) {
+        propose_version(n, LEVEL_MIN);
+        return;
+    }
+    if (n->upgrade->awaited_id != old->id)
+        node_report_event(n, &(struct node_event){.kind = NODE_LEVEL_BLOCKED, .member = old->id});
+    n->upgrade->awaited_id = old->id;
+    republish(n); /* a member that ran 0.1.0 has dropped the versions of all others */
 }
 
 void version_upgrade_step(struct node *n)
@@ -235,12 +265,16 @@ void version_upgrade_step(struct node *n)
         n->level_min = n->state.members.level;
     if (!own->is_published)
         return;
+    if (!version_allows_writes(n)) {
+        raise_to_minimum(n);
+        return;
+    }
     next = next_version(n);
     if (next > n->level_min && version_is_persisted(n, next))
         n->level_min = next;
     republish(n);
-    if (next)
-        raise_version(n, next);
+    if (next && n->last_status.role == RAFT_LEADER && all_are_ready(&n->state.members, next))
+        propose_version(n, next);
 }
 
 bool version_upgrade_is_pending(const struct node *n)
@@ -251,5 +285,7 @@ bool version_upgrade_is_pending(const struct node *n)
         return true;
     if (!n->last_status.leader)
         return false;
+    if (!version_allows_writes(n))
+        return !own->is_published || !find_first_release(n);
     return !own->is_published || may_be_unknown(n) || next_version(n) > n->level_min;
 }

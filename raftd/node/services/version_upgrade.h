@@ -13,6 +13,7 @@ struct version_upgrade {
     unsigned published_level; /* the cluster version at which they were last applied */
     bool is_raising;          /* a COMMAND_LEVEL is in progress */
     bool is_held;             /* as last reported to the owner */
+    uint64_t awaited_id;      /* the member that blocks LEVEL_MIN, as last reported */
     node_done_fn done_fn;     /* of node_publish */
     void *arg;
 };

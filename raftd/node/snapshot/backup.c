@@ -173,7 +173,7 @@ void backup_tail_init(struct backup_tail *t, const struct state *s, uint64_t clu
     *t = (struct backup_tail){0};
     put_le64(put_le64(buf_reserve(&t->end, BACKUP_END_BYTES), (uint64_t)mvcc_revision(s->store)), cluster_id);
     buf_commit(&t->end, BACKUP_END_BYTES);
-    state_encode_for_backup(s, &t->end);
+    state_encode(s, &t->end);
     lease_image_take(&t->leases, state_leases(s), lease_clock_ns);
 }
 

@@ -356,7 +356,7 @@ static void take_over(struct node *n, struct snapshot_receiver *r)
     state_replace_store(&n->state, r->store, &r->leases, &j->old_leases);
     r->store = NULL;
     leases_init(&r->leases, n->options.random_seed);
-    INVARIANT(PLANTED(snapshot_without_state) || node_decode_state(n, buf_slice(&r->state)) == ST_OK); /* it was tried before */
+    INVARIANT(PLANTED(snapshot_without_state) || state_decode(&n->state, buf_slice(&r->state)) == ST_OK); /* it was tried before */
     wal_release(n->options.wal, r->index, r->log_term);
     INVARIANT(raft_restore(n->raft, r->index, r->log_term, &n->state.members.conf) == ST_OK);
     apply_on_restored(n);
@@ -466,7 +466,7 @@ void receiver_on_voters_kept(struct node *n)
 
 /*
  * Returns whether the records reflect a compaction that follows the snapshot. The entries in between can depend on what it dropped. Such
- * records come from an earlier sender that had applied more, or from a leader up to release 0.4.0 that compacted after its offer.
+ * records come from an earlier sender that had applied more.
  */
 static bool lacks_history(const struct snapshot_receiver *r)
 {
@@ -554,20 +554,17 @@ static void done_open(struct node *n, struct node_job *job)
     receiver_answer(n, r, SNAPSHOT_RECEIVED);
 }
 
-/*
- * Takes the memory for the new index from the clients, and decides whether it fits beside the old one. Returns false if it does not fit at
- * all. A leader before 0.6.0 does not send the size. A member that may be too small then needs the old index, in case it has to give up.
- */
+/* Takes the new index's memory from the clients, and decides whether it fits beside the old one. Returns false if it never fits. */
 static bool plan_memory(struct node *n, struct snapshot_receiver *r, uint64_t sent_bytes)
 {
     uint64_t own_bytes = node_index_bytes(n);
 
     if (sent_bytes > n->memory.keys_bytes && node_is_undersized(n))
         return false;
-    r->index_bytes = sent_bytes ? sent_bytes : own_bytes;
+    r->index_bytes = sent_bytes;
     if (r->index_bytes > n->memory.keys_bytes)
         r->index_bytes = n->memory.keys_bytes;
-    r->loads_late = own_bytes + r->index_bytes > node_index_pool_bytes(n) && (sent_bytes || !node_is_undersized(n));
+    r->loads_late = own_bytes + r->index_bytes > node_index_pool_bytes(n);
     n->incoming_index_bytes += r->index_bytes;
     make_room(n);
     return true;

@@ -13,11 +13,6 @@ uint64_t index_user(const struct principal *who)
     return author_id_of_name(who->rollback_rev ? author_user(who->rollback_author) : who->user);
 }
 
-bool index_key_is_new(const struct mvcc *store, struct slice key)
-{
-    return !family_of(key) && !mvcc_has_history(store, key);
-}
-
 /* Returns what a put adds to the index: the key, its list of older versions, or one more version in that list. */
 static uint64_t put_index_bytes(struct mvcc *store, struct slice key, bool is_indexed)
 {

@@ -15,8 +15,6 @@
 
 /* Returns the ID of the user who is charged for a command, or 0. That of a rollback is the publisher. */
 uint64_t index_user(const struct principal *who);
-/* Returns whether the key is ordinary, and neither exists nor was deleted after the compact revision. */
-bool index_key_is_new(const struct mvcc *store, struct slice key);
 /* Adds a write of the current command to s->growth. Fails with ST_INDEX_FULL if that passes the command's ceiling. */
 enum status index_growth_charge(struct state *s, const struct kv_write *w) MUST_CHECK;
 

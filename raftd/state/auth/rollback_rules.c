@@ -141,9 +141,9 @@ static bool deletes_own_key(const struct publication *p, const struct kv_write *
     return f->holds_rollback && mvcc_revisions(p->store, w->span.from, &created, &modified) && modified == p->rev;
 }
 
-enum status rollback_check_write(const struct state *s, const struct principal *who, unsigned level, const struct kv_write *w)
+enum status rollback_check_write(const struct state *s, const struct principal *who, const struct kv_write *w)
 {
-    const struct publication p = {s->store, who->rollback_rev, level};
+    const struct publication p = {s->store, who->rollback_rev, s->members.level};
     struct principal author = {.user = author_user(who->rollback_author), .auth_revision = auth_revision(&s->auth)};
 
     if (!key_is_in_tree(w->span.from))

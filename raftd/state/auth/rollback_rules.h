@@ -23,7 +23,7 @@ struct stored_rollback {
 bool rollback_parse(const struct state *s, struct slice directory, struct slice value, struct arena *arena,
                     struct stored_rollback *ret_rollback);
 /* Checks a write of a rollback by the rules of that cluster version. Fails with ST_RESERVED_KEY, ST_NOT_A_RESTORE, ST_CORRUPT or ST_IO. */
-enum status rollback_check_write(const struct state *s, const struct principal *who, unsigned level, const struct kv_write *w) MUST_CHECK;
+enum status rollback_check_write(const struct state *s, const struct principal *who, const struct kv_write *w) MUST_CHECK;
 
 /* Calls fn for each well-formed pending key, without its value. After an unreadable record, fn has had the keys before it. */
 typedef void (*pending_key_fn)(void *arg, const struct mvcc_kv *kv, struct slice directory, int64_t seconds);

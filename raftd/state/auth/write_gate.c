@@ -12,7 +12,6 @@
 struct writer {
     const struct state *state;
     const struct principal *who;
-    unsigned level;                    /* the cluster version whose rules apply */
     struct chunk_table *passed_leases; /* checking a lease walks over its keys, and a move may keep all of them on it */
 };
 
@@ -22,7 +21,7 @@ static enum status check_size(const struct writer *x, const struct key_family *f
     bool is_pending_key = f && f->holds_rollback && !PLANTED(own_command_unbounded);
     uint64_t key_copies = is_pending_key ? PENDING_KEY_COPIES : 1;
 
-    if (x->level < LEVEL_0_6 || w->is_delete)
+    if (x->state->members.level < LEVEL_0_6 || w->is_delete)
         return ST_OK;
     if (w->moved_key_len && PLANTED(moved_size_unchecked))
         return ST_OK;
@@ -43,12 +42,12 @@ static enum status check_authority(const struct writer *x, const struct key_fami
     const struct state *s = x->state;
 
     if (x->who->rollback_rev)
-        return rollback_check_write(s, x->who, x->level, w);
+        return rollback_check_write(s, x->who, w);
     if (!x->who->user.len || auth_authorize_admin(&s->auth, x->who) == ST_OK)
         return ST_OK;
     if (s->members.level >= LEVEL_0_4 && reserved_needs_root(s, &w->span))
         return ST_PERMISSION_DENIED;
-    if (x->level < LEVEL_0_6)
+    if (s->members.level < LEVEL_0_6)
         return ST_OK;
     if (!f || f->is_in_tree)
         RETURN_IF_ERROR(auth_authorize_at(&s->auth, x->who, AUTH_WRITE, &w->span, s->members.level));
@@ -60,7 +59,7 @@ static bool must_check_form(const struct writer *x, const struct kv_write *w)
     if (w->is_delete)
         return false;
     if (w->moved_key_len)
-        return x->level >= LEVEL_0_6;
+        return x->state->members.level >= LEVEL_0_6;
     return x->state->members.level >= LEVEL_0_4;
 }
 
@@ -79,15 +78,8 @@ enum status write_gate_check(void *state, const struct kv_write *w)
     struct state *s = state;
     const struct key_family *f = family_of(w->span.from);
 
-    RETURN_IF_ERROR(check_rules(&(struct writer){s, &s->who, s->members.level, &s->passed_leases}, f, w));
+    RETURN_IF_ERROR(check_rules(&(struct writer){s, &s->who, &s->passed_leases}, f, w));
     RETURN_IF_ERROR(reserved_charge_lease(s, w));
     RETURN_IF_ERROR(index_growth_charge(s, w));
     return f && !w->is_delete ? reserved_charge_key(s, f, w) : ST_OK;
-}
-
-enum status write_gate_preview(void *preview, const struct kv_write *w)
-{
-    struct write_preview *p = preview;
-
-    return check_rules(&(struct writer){p->state, p->who, LEVEL_NOW, &p->passed_leases}, family_of(w->span.from), w);
 }

@@ -25,14 +25,4 @@
  */
 enum status write_gate_check(void *state, const struct kv_write *w) MUST_CHECK;
 
-/* The author of a command that is not proposed yet. */
-struct write_preview {
-    const struct state *state;
-    const struct principal *who;
-    struct chunk_table passed_leases; /* the caller frees it */
-};
-
-/* Checks size, authority and form as if the rules of version 8 applied, and charges nothing. `preview` is a struct write_preview. */
-enum status write_gate_preview(void *preview, const struct kv_write *w) MUST_CHECK;
-
 #endif

@@ -5,22 +5,6 @@
 #include "common/planted.h"
 #include "raftd/state/state.h"
 
-void version_drop_unknown(struct state *s)
-{
-    struct members *m = &s->members;
-
-    for (unsigned i = 0; s->program_level < LEVEL_0_4 && i < m->count; i++) {
-        m->list[i].memory_bytes = 0;
-        m->list[i].is_tiebreaker = false;
-    }
-    if (s->program_level)
-        return;
-    for (unsigned i = 0; i < m->count; i++)
-        m->list[i].level = m->list[i].level_min = 0;
-    m->hold = (struct level_hold){0};
-    m->level_opposed = 0;
-}
-
 static void record_version(struct state *s, const Raftfs__State__Member *published, struct member *member)
 {
     const Raftfs__State__LevelHold *hold = published->hold;
@@ -36,7 +20,6 @@ static void record_version(struct state *s, const Raftfs__State__Member *publish
         m->level_opposed = s->index;
     s->result->published = member;
     s->result->published_old_hold = (hold ? hold->number : 0) < m->hold.number;
-    version_drop_unknown(s);
 }
 
 enum status cluster_apply_publish(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)

@@ -17,7 +17,5 @@ void cluster_describe_alarm(const ProtobufCMessage *request, struct audit_record
 
 /* Returns false if the version is not higher, or if a later entry than the leader saw opposes it (cluster_version.h). */
 bool version_may_rise(const struct members *m, const Raftfs__State__LevelRaise *r);
-/* Clears all version fields if this program acts as release 0.1, which does not know them. */
-void version_drop_unknown(struct state *s);
 
 #endif

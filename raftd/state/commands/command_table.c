@@ -56,12 +56,6 @@ static enum status foresee_delete(struct mvcc *store, const ProtobufCMessage *re
     return kv_foresee_delete(store, (const Etcdserverpb__DeleteRangeRequest *)request);
 }
 
-static enum status preview_delete(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request)
-{
-    (void)h;
-    return foresee_delete(store, request);
-}
-
 static void fetch_delete(struct kv_prefetch *f, const ProtobufCMessage *request)
 {
     kv_prefetch_delete(f, (const Etcdserverpb__DeleteRangeRequest *)request);
@@ -80,13 +74,6 @@ static void txn_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
 static enum status foresee_txn(struct mvcc *store, const ProtobufCMessage *request)
 {
     return kv_foresee_txn(store, (const Etcdserverpb__TxnRequest *)request);
-}
-
-static enum status preview_txn(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request)
-{
-    struct kv_path path;
-
-    return kv_txn_evaluate(store, h, (const Etcdserverpb__TxnRequest *)request, &path);
 }
 
 static void fetch_txn(struct kv_prefetch *f, const ProtobufCMessage *request)
@@ -116,11 +103,6 @@ static void move_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg
 static enum status foresee_move(struct mvcc *store, const ProtobufCMessage *request)
 {
     return kv_foresee_move(store, (const Raftfs__MoveRequest *)request);
-}
-
-static enum status preview_move(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request)
-{
-    return kv_preview_move(store, h, (const Raftfs__MoveRequest *)request);
 }
 
 static void fetch_move(struct kv_prefetch *f, const ProtobufCMessage *request)
@@ -158,11 +140,6 @@ static void commit_spans(const ProtobufCMessage *request, kv_span_fn fn, void *a
 static enum status foresee_commit(struct mvcc *store, const ProtobufCMessage *request)
 {
     return kv_foresee_commit(store, (const Raftfs__CommitRequest *)request);
-}
-
-static enum status preview_commit(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request)
-{
-    return kv_preview_commit(store, h, (const Raftfs__CommitRequest *)request);
 }
 
 static void fetch_commit(struct kv_prefetch *f, const ProtobufCMessage *request)
@@ -221,7 +198,6 @@ static const struct command_row rows[] = {
                               .apply_fn = apply_delete,
                               .spans_fn = delete_spans,
                               .fetch_fn = fetch_delete,
-                              .preview_fn = preview_delete,
                               .foresee_fn = foresee_delete},
     [COMMAND_TXN] = {.name = "transaction",
                      .request = &etcdserverpb__txn_request__descriptor,
@@ -232,7 +208,6 @@ static const struct command_row rows[] = {
                      .spans_fn = txn_spans,
                      .fetch_fn = fetch_txn,
                      .operations_fn = txn_operations,
-                     .preview_fn = preview_txn,
                      .foresee_fn = foresee_txn},
     [COMMAND_MEMBER_PUBLISH] = {.name = "publish",
                                 .request = &raftfs__state__member__descriptor,
@@ -256,7 +231,6 @@ static const struct command_row rows[] = {
                       .spans_fn = move_spans,
                       .fetch_fn = fetch_move,
                       .operations_fn = move_operations,
-                      .preview_fn = preview_move,
                       .foresee_fn = foresee_move},
     [COMMAND_COMMIT] = {.name = "commit",
                         .since = LEVEL_0_3,
@@ -266,7 +240,6 @@ static const struct command_row rows[] = {
                         .apply_fn = apply_commit,
                         .spans_fn = commit_spans,
                         .fetch_fn = fetch_commit,
-                        .preview_fn = preview_commit,
                         .foresee_fn = foresee_commit},
     [COMMAND_LEASE_GRANT] = {.name = "lease grant",
                              .since = LEVEL_0_2,
@@ -385,43 +358,6 @@ enum status command_foresee(struct state *s, const struct command_row *row, cons
 
     row->spans_fn(request, foresee_counts, &f);
     return f.st;
-}
-
-/* Any other rejection, such as that of a missing lease, is left to the apply, because this member may lag behind. */
-static bool ends_proposal(enum status st)
-{
-    switch (st) {
-    case ST_RECORD_TOO_LARGE:
-    case ST_MOVE_TOO_LARGE:
-    case ST_MOVE_OVERLAPS:
-    case ST_DUPLICATE_KEY:
-    case ST_RESERVED_KEY:
-    case ST_PERMISSION_DENIED:
-    case ST_NOT_A_RESTORE:
-    case ST_CORRUPT:
-    case ST_IO:
-        return true;
-    default:
-        return kv_budget_is_exceeded(st);
-    }
-}
-
-enum status command_preview(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
-                            const struct principal *who)
-{
-    static const struct principal anonymous;
-    struct write_preview preview = {.state = s, .who = who ? who : &anonymous};
-    const struct kv_header h = {.slice_keys = MOVE_SLICE_KEYS,
-                                .level = LEVEL_NOW,
-                                .is_preview = true,
-                                .budget = KV_BUDGET_FIXED,
-                                .leases = &s->leases,
-                                .write_fn = write_gate_preview,
-                                .write_arg = &preview};
-    enum status st = row->preview_fn(s->store, &h, request);
-
-    chunk_table_fini(&preview.passed_leases);
-    return ends_proposal(st) ? st : ST_OK;
 }
 
 static void note_put(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)

@@ -74,15 +74,13 @@ struct command_row {
     unsigned (*operations_fn)(const ProtobufCMessage *request);
     /* Fills in the audit record. NULL: the command is not audited. */
     void (*describe_fn)(const ProtobufCMessage *request, struct audit_record *ret_record);
-    /* Runs the checks of apply_fn, and changes nothing. NULL: the request is its whole effect. */
-    enum status (*preview_fn)(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request);
     /* Checks that the records it depends on are readable; fails with ST_CORRUPT or ST_IO. NULL: it depends on none. */
     enum status (*foresee_fn)(struct mvcc *store, const ProtobufCMessage *request);
 };
 
 /* Returns NULL if this program does not know the kind. */
 const struct command_row *command_row_of(enum command_kind kind);
-/* Returns whether the cluster version allows the command. If not, it is not proposed, and has no effect if it is in the log. */
+/* Returns whether the cluster version allows the command. If not, an entry with it has no effect. */
 bool command_is_enabled(const struct state *s, const struct command_row *row);
 /* Returns whether a CORRUPT alarm rejects the command. As in etcd, writes stop so that the damage does not spread. */
 bool command_is_blocked(const struct state *s, const struct command_row *row);
@@ -96,13 +94,6 @@ void command_fetch(struct kv_prefetch *f, struct arena *arena, const struct prop
 
 /* Checks that the records which applying depends on are readable. The row must have a foresee_fn. Fails with ST_CORRUPT or ST_IO. */
 enum status command_foresee(struct state *s, const struct command_row *row, const ProtobufCMessage *request) MUST_CHECK;
-
-/*
- * Checks a command against the current store by the rules of the newest cluster version, for a cluster that does not apply them yet.
- * Fails only by those rules, by a fixed limit of kv_budget.h, or with ST_CORRUPT or ST_IO. The row must have a preview_fn. `who` may be NULL.
- */
-enum status command_preview(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
-                            const struct principal *who) MUST_CHECK;
 
 /* Returns whether the command grows the store. A malformed one counts as growing. */
 bool command_grows(const struct command_row *row, struct arena *arena, struct slice payload);

@@ -20,8 +20,6 @@
 #include "raftd/state/lease/leases.h"
 #include "raftd/state/members/cluster_version.h"
 
-#define KV_PREVIEW_BATCHES 32u /* of a move or a commit; a preview blocks the event loop, so it leaves the rest unchecked */
-
 /* A write that a command is about to make. */
 struct kv_write {
     struct mvcc_span span; /* a single key, except for a delete */
@@ -42,7 +40,6 @@ struct kv_header {
     size_t answer_bytes_max;
     unsigned slice_keys; /* of a change that takes several turns, in one; MOVE_SLICE_KEYS */
     unsigned level;
-    bool is_preview; /* a move or a commit is checked before it is proposed, and stages nothing (command_preview) */
     struct kv_budget budget;     /* of the command that is applied */
     const struct leases *leases; /* that a put may name; NULL: none */
     struct kv_deferred *deferred;   /* gets what is long of a write's answer (kv_deferred.h); NULL: all is made at once */

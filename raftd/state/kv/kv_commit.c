@@ -335,7 +335,7 @@ static enum status stage_write(struct batch *b, struct slice key, const struct s
     bool is_new;
 
     charge(b, WRITE_COST, key.len + w.value.len);
-    if (st != ST_OK || b->header->is_preview)
+    if (st != ST_OK)
         return st;
     chunk_table_put(&b->commit->written, key, &is_new);
     if (!is_new)
@@ -441,18 +441,6 @@ static struct kv_commit *commit_new(const struct kv_header *h)
     arena_init(&c->arena);
     c->budget = h->budget;
     return c;
-}
-
-DEFINE_POINTER_CLEANUP(struct kv_commit *, kv_commit_free)
-
-enum status kv_preview_commit(struct mvcc *store, const struct kv_header *h, const Raftfs__CommitRequest *r)
-{
-    CLEANUP(kv_commit_free_cleanup) struct kv_commit *c = commit_new(h);
-
-    RETURN_IF_ERROR(kv_check_commit(r));
-    for (unsigned i = 0; !c->is_staged && i < KV_PREVIEW_BATCHES; i++)
-        RETURN_IF_ERROR(stage_batch(&(struct batch){.store = store, .header = h, .request = r, .commit = c, .keys_left = h->slice_keys}));
-    return ST_OK;
 }
 
 enum status kv_apply_commit(struct mvcc *store, const struct kv_header *h, const Raftfs__CommitRequest *r, struct kv_commit **commit,

@@ -23,8 +23,6 @@ enum status kv_check_commit(const Raftfs__CommitRequest *r) MUST_CHECK;
 void kv_commit_spans(const Raftfs__CommitRequest *r, kv_span_fn fn, void *arg);
 enum status kv_foresee_commit(struct mvcc *store, const Raftfs__CommitRequest *r) MUST_CHECK;
 void kv_prefetch_commit(struct kv_prefetch *f, const Raftfs__CommitRequest *r);
-/* Runs the checks of the first KV_PREVIEW_BATCHES batches. h->is_preview must be set. Fails like kv_apply_commit. */
-enum status kv_preview_commit(struct mvcc *store, const struct kv_header *h, const Raftfs__CommitRequest *r) MUST_CHECK;
 
 /*
  * Applies one batch. *commit must be NULL on the first call, and is NULL again after completion or failure. Otherwise call again with

@@ -103,14 +103,6 @@ static bool overlaps(const struct mvcc *store, const struct tree *t, const struc
     return slice_equal(attributes.from, buf_slice(&other->attributes)) && (mvcc_count(store, &attributes) || mvcc_count(store, &stamp));
 }
 
-static bool has_foreign_keys(const struct mvcc *store, const struct tree *t)
-{
-    struct mvcc_span whole = whole_span_of(t, CHILD_ATTRIBUTES), children = span_of(t, CHILD_ATTRIBUTES),
-                     deeper = span_of(t, DEEPER_ATTRIBUTES);
-
-    return mvcc_count(store, &whole) != mvcc_count(store, &children) + mvcc_count(store, &deeper);
-}
-
 /* ---- before the apply ---- */
 
 static bool is_valid_name(struct slice name)
@@ -301,8 +293,8 @@ static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
     w.value = buf_slice(&p->value);
     w.span = (struct mvcc_span){.from = buf_slice(&p->key), .point = true};
     p->status = kv_check_write(p->header, &w);
-    if (p->status != ST_OK || p->header->is_preview)
-        return p->status == ST_OK;
+    if (p->status != ST_OK)
+        return false;
     mvcc_stage_put(p->store, buf_slice(&p->key), w.value, kv->lease);
     /* The transaction was charged for the values before the move, but it finds the moved ones. */
     if (chunk_table_get(p->txn_puts, buf_slice(&p->key)))
@@ -367,9 +359,9 @@ static enum status run_batch(struct mvcc *store, const struct kv_header *h, cons
     while (st == ST_OK && keys_left && m->step < DONE) {
         bool is_done = true;
         if (m->step < PUTS)
-            is_done = h->is_preview || stage_deletes(store, m, &keys_left);
+            is_done = stage_deletes(store, m, &keys_left);
         else if (m->step == APPLY_STAGED)
-            is_done = h->is_preview || mvcc_make(store, &keys_left);
+            is_done = mvcc_make(store, &keys_left);
         else if (m->step < EXCHANGE_PUTS || r->exchange)
             st = stage_puts(store, h, m, &keys_left, &is_done);
         m->step += is_done;
@@ -418,8 +410,6 @@ static enum status check_trees(struct mvcc *store, const struct kv_header *h, co
 {
     if (h->level < LEVEL_0_6 && (overlaps(store, &m->from, &m->to) || overlaps(store, &m->to, &m->from)))
         return ST_MOVE_OVERLAPS;
-    if (h->is_preview && (has_foreign_keys(store, &m->from) || has_foreign_keys(store, &m->to)))
-        return ST_MOVE_OVERLAPS; /* the cluster would apply it with the foreign keys */
     if (count_keys(store, &m->from) + count_keys(store, &m->to) > MOVE_KEYS_MAX)
         return ST_MOVE_TOO_LARGE;
     RETURN_IF_ERROR(check_replaced(h, r, m, &m->from));
@@ -441,18 +431,6 @@ static enum status begin(struct mvcc *store, const struct kv_header *h, const Ra
     if (kv_path_succeeds(&m->path))
         return check_trees(store, h, r, m);
     m->step = DONE;
-    return ST_OK;
-}
-
-DEFINE_POINTER_CLEANUP(struct kv_move *, kv_move_free)
-
-enum status kv_preview_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r)
-{
-    CLEANUP(kv_move_free_cleanup) struct kv_move *m = mem_zero(sizeof *m);
-
-    RETURN_IF_ERROR(begin(store, h, r, m));
-    for (unsigned i = 0; m->step < DONE && i < KV_PREVIEW_BATCHES; i++)
-        RETURN_IF_ERROR(run_batch(store, h, r, m));
     return ST_OK;
 }
 

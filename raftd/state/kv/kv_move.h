@@ -23,8 +23,6 @@ enum status kv_check_move(const Raftfs__MoveRequest *r, const struct kv_limits *
 /* List the accessed keys, and check that they are readable, like their counterparts in kv.h. */
 void kv_move_spans(const Raftfs__MoveRequest *r, kv_span_fn fn, void *arg);
 enum status kv_foresee_move(struct mvcc *store, const Raftfs__MoveRequest *r) MUST_CHECK;
-/* Runs the checks of the first KV_PREVIEW_BATCHES batches. h->is_preview must be set. Fails like kv_apply_move. */
-enum status kv_preview_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r) MUST_CHECK;
 /* Collects the reads to prefetch (kv_prefetch.h). */
 void kv_prefetch_move(struct kv_prefetch *f, const Raftfs__MoveRequest *r);
 

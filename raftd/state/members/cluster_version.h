@@ -3,9 +3,12 @@
  * The cluster version, called `level` in code and formats. It is part of the replicated state (struct members). Each program supports
  * versions up to its LEVEL_NOW. No feature of a higher version than the cluster's is logged, sent or applied.
  *
- * An upgrade has three steps. Each waits until the leader's member table shows the previous one:
- *   1. Each member publishes the highest version that it supports. It repeats that for each new leader, because release 0.1 drops the
- *      field.
+ * A program only replays the versions below LEVEL_MIN. It marks its data directory for LEVEL_MIN when it opens it, refuses older peers, and
+ * proposes that version as soon as it has published itself (version_upgrade.c). Writes wait for that entry. A command of a later version
+ * will need such a wait too, because a new cluster passes through LEVEL_MIN.
+ *
+ * An upgrade beyond LEVEL_MIN has three steps. Each waits until the leader's member table shows the previous one:
+ *   1. Each member publishes the highest version that it supports. It repeats that for each new leader, whose table may lack it.
  *   2. Once all members support a version, including learners, the leader locks older programs out of its data directory (level_fn in
  *      node.h) and publishes that it is ready. The other members follow.
  *   3. Once all are ready, the leader proposes COMMAND_LEVEL. The entry has no effect if, since the leader checked, a member was added
@@ -42,7 +45,11 @@
 #define LEVEL_0_6 8u
 #define LEVEL_0_7 9u
 #define LEVEL_0_8 10u
+#define LEVEL_MIN LEVEL_0_8
 #define LEVEL_NOW LEVEL_0_8
+
+/* Returns whether this program opens a data directory or a backup of that version. The simulator replaces it to pretend a later one. */
+bool version_is_supported(unsigned level);
 
 /* Returns the store format that every program of this cluster version can read. */
 static inline enum mvcc_format level_store_format(unsigned level)

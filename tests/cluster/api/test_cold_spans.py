@@ -104,14 +104,6 @@ def test_the_loop_reads_no_span_of_a_write(raftd, tmp_path, disk_path, kind, cou
         assert all(total < ALL // 4 for _, total in reads[1:]), "only the member that answers needs them"
 
 
-@pytest.mark.full
-def test_the_check_below_cluster_version_6_is_prefetched(raftd, tmp_path, disk_path):
-    with paced(servers.Cluster(raftd, 3, tmp_path, flags=[*FLAGS, "--hold-cluster-version"])) as cluster:
-        grow_cold(cluster, disk_path)
-        _, reads = ask(cluster, *WRITES["compare"])
-    assert reads[0][1] >= ALL // 2 and reads[0][0] < ALL // 4
-
-
 @pytest.mark.parametrize(
     "message",
     [put_and_range(field(8, 1)), put_and_range(field(9, 1)), put_and_range(field(3, 2)), put_if_all_differ(BY_MOD)],

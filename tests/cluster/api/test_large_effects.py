@@ -109,11 +109,8 @@ def test_a_publication_with_too_many_keys_is_refused_before_the_upload(raftd, tm
         assert kv.revision(channel) == 1
 
 
-@pytest.mark.parametrize("flags", [[], ["--hold-cluster-version"]])
-def test_a_transaction_cannot_read_without_end(raftd, tmp_path, flags):
-    with servers.Cluster(raftd, 3, tmp_path, flags) as cluster, cluster[0].channel() as channel:
-        if not flags:
-            servers.wait_version_raised(cluster)
+def test_a_transaction_cannot_read_without_end(raftd, tmp_path):
+    with servers.Cluster(raftd, 3, tmp_path) as cluster, cluster[0].channel() as channel:
         fill(channel, 17)
         put = field(2, field(2, kv.put_message(b"k", b"v")))
         assert "TXN_SCAN_BYTES_MAX" in refusal(channel, kv.TXN, ALL_DIFFER * 128 + put)

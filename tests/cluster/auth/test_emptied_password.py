@@ -43,20 +43,3 @@ def test_an_emptied_password_rejects_logins_until_a_new_one_is_set(raftd, tmp_pa
         assert_locked(node)
         set_password(node, "again")
         assert log_in(node, "alice", "again")
-
-
-@pytest.mark.full
-def test_a_released_member_keeps_a_user_locked(raftd, tmp_path):
-    cluster = servers.Cluster(raftd, 2, tmp_path, flags=CHEAP)
-    new, old = cluster
-    old.program = programs.peer("raftd-7d33b9f")
-    with cluster:
-        servers.wait_version_raised(cluster)
-        new.call(AUTH + "UserAdd", field(1, "root") + field(2, "secret"))
-        new.call(AUTH + "UserAdd", field(1, "alice") + field(2, "wonderland"))
-        new.call(AUTH + "UserGrantRole", field(1, "root") + field(2, "root"))
-        new.call(AUTH + "AuthEnable")
-        set_password(new, "")
-        assert_locked(old)
-        set_password(old, "again")
-        assert log_in(new, "alice", "again")

@@ -259,12 +259,7 @@ def test_no_range_delete_lifts_a_denial(member, ca, depth):
 
 
 @pytest.mark.full
-def test_denials_of_release_0_4_outlast_range_deletes_once_all_members_are_upgraded(raftd, tmp_path, ca):
-    def upgrade(node):
-        node.stop()
-        node.program = raftd
-        node.start()
-
+def test_denials_of_release_0_4_outlast_range_deletes_after_an_upgrade(raftd, tmp_path, ca):
     def remove(name):
         add_machine(cluster[0], name, MOUNT_ONLY, [name])
         pair = ca.issue("root")
@@ -274,13 +269,11 @@ def test_denials_of_release_0_4_outlast_range_deletes_once_all_members_are_upgra
     released = releases.program("raftctl", "cd66bab")
     with servers.Cluster(releases.program("raftd", "cd66bab"), 3, tmp_path, kind=Member, ca=ca) as cluster:
         servers.wait_version_raised(cluster, 6)
-        upgrade(cluster[0])
-        remove("mixed")
-        cluster[0].call(kv.DELETE, releases.ALL_KEYS)
-        assert [keys_in(node) for node in cluster] == [[]] * 3  # the new member does what the old ones do
         remove("before")
-        for node in cluster.nodes[1:]:
-            upgrade(node)
+        cluster.stop()
+        for node in cluster:
+            node.program = raftd
+        cluster.start()
         servers.wait_version_raised(cluster, servers.LEVEL)
         remove("after")
         cluster[0].call(kv.DELETE, releases.ALL_KEYS)

@@ -154,21 +154,16 @@ def test_each_client_gets_exactly_the_access_of_the_table(store, family):
 
 @pytest.mark.full
 @each_family
-def test_cluster_version_5_decides_as_its_release(raftd, tmp_path, family):
-    """Old log entries are replayed, and members are upgraded one at a time."""
-    results = []
-    for program in (programs.peer("raftd-d41f0b5"), raftd):
-        home = tmp_path / str(len(results))
-        home.mkdir()
-        with servers.Node(programs.peer("raftd-d41f0b5"), home, flags=FLAGS) as node, Store(node) as store:
-            node.program, node.flags = program, [*node.flags, "--hold-cluster-version"]
-            store.restart()
-            if not failure_of(lambda: kv.delete(store["root"], store.add(family.author, family))):  # a newer family has no rule there
-                results.append(try_all(store, family, [route for route in ROUTES if route != "rollback"]))
-                del results[-1]["get", "grpc"]  # not in the log: each member decides by itself
-            else:
-                results.append(None)
-    assert results[0] == results[1]
+def test_the_log_of_cluster_version_5_is_replayed_as_its_release_applied_it(raftd, tmp_path, family):
+    with servers.Node(programs.peer("raftd-d41f0b5"), tmp_path, flags=FLAGS) as node, Store(node) as store:
+        if not failure_of(lambda: kv.delete(store["root"], store.add(family.author, family))):  # a newer family has no rule there
+            try_all(store, family, [route for route in ROUTES if route != "rollback"])
+        revision = kv.revision(store["root"])
+        before = kv.scan(store["root"], family.prefix)
+        node.kill9()
+        node.program = raftd
+        store.restart()
+        assert (kv.revision(store["root"]), kv.scan(store["root"], family.prefix)) == (revision, before)
 
 
 @each_family

@@ -224,7 +224,7 @@ def test_the_watches_of_one_user_do_not_cancel_that_of_another(store):
 
 
 @pytest.mark.full
-def test_members_with_different_quotas_decide_alike_through_an_upgrade(raftd, tmp_path):
+def test_members_with_different_quotas_decide_alike(raftd, tmp_path):
     family = next(family for family in FAMILIES if family.name == "lease names")
     written = set()
 
@@ -233,8 +233,8 @@ def test_members_with_different_quotas_decide_alike_through_an_upgrade(raftd, tm
         store.channels.clear()
         store.node = node
 
-    def upgrade(node, quota_mib):
-        node.program, node.flags = raftd, [*FLAGS, f"--quota-backend-bytes={quota_mib << 20}"]
+    def restart(node, quota_mib):
+        node.flags = [*FLAGS, f"--quota-backend-bytes={quota_mib << 20}"]
         use(node)
         store.restart()
 
@@ -246,21 +246,16 @@ def test_members_with_different_quotas_decide_alike_through_an_upgrade(raftd, tm
             use(node)
             assert set(kv.scan(store["root"], family.prefix)) == written
 
-    with servers.Cluster(releases.program("raftd", "d41f0b5"), 3, tmp_path, FLAGS) as cluster, Store(cluster[0]) as store:
-        upgrade(cluster[0], 1)
-        for i in range(300):  # more than this quota allows from cluster version 6 on
-            add(i)
-        check_members()
-        upgrade(cluster[1], 1024)
-        upgrade(cluster[2], 2)
-        servers.wait_version_raised(cluster, servers.LEVEL)
-        assert "1/16 of the quota" in first_failure(add, 300)[1]
+    with servers.Cluster(raftd, 3, tmp_path, FLAGS) as cluster, Store(cluster[0]) as store:
+        for node, quota_mib in zip(cluster, (1, 1024, 2), strict=True):
+            restart(node, quota_mib)
+        assert "1/16 of the quota" in first_failure(add, 600)[1]
         assert len(written) == (2 << 20) // 16 // (len(min(written)) + 256)
         use(cluster[1])
         add(0)
         check_members()
         cluster[0].kill9()
-        upgrade(cluster[0], 1024)  # the replay must not use the new quota
+        restart(cluster[0], 1024)  # the replay must not use the new quota
         check_members()
 
 

@@ -7,8 +7,6 @@ import re
 import h2c
 import kv
 import members
-import pytest
-import releases
 import servers
 from h2c import field
 
@@ -58,29 +56,6 @@ def test_every_member_logs_the_client_of_an_admin_request(raftd, tmp_path, clock
         assert re.fullmatch(r"127\.0\.0\.1:\d+", update[4]) and alarm[4] == USER
         assert logged_requests(asked)[-2:] == [("MemberUpdate", update[4]), ("Alarm", USER)]
         assert not any(logged_requests(node) for node in cluster if node is not asked)
-
-
-@pytest.mark.full
-def test_the_client_is_not_replicated_while_an_older_member_runs(raftd, tmp_path):
-    old = releases.program("raftd")
-    with servers.Cluster(old, 3, tmp_path, kind=TcpAndUnixNode) as cluster:
-        for node in cluster:
-            node.stop()
-            node.program = raftd
-            node.start()
-            disarm(node)
-            with node.channel() as channel:
-                kv.put(channel, b"through", node.name.encode())
-            for reader in cluster:
-                with reader.channel() as channel:
-                    assert kv.get(channel, b"through") == node.name.encode()
-            if node is not cluster[2]:
-                assert logged_requests(node) and not logged_actions(node)
-        servers.wait_version_raised(cluster)
-        disarm(cluster[1])
-        asked = f"{members.id_of(cluster[1]):x}"
-        members.wait_until(lambda: asked in [act[2] for act in logged_actions(cluster[0])], "the others tell of it")
-        assert len(kv.hashes(cluster, servers.PATIENCE_SECONDS)) == 1
 
 
 AUTHORS, KV_AUTHOR = 1003, 1005  # field numbers in RangeRequest and in KeyValue

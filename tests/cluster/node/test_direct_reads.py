@@ -18,7 +18,7 @@ def bytes_from_peers(node):
     return sum(value for name, _, value in scraping.scrape(node.client_port).samples if name == "etcd_network_peer_received_bytes_total")
 
 
-@pytest.mark.parametrize("release", [None, releases.PREVIOUS, releases.LOWER_VERSION])
+@pytest.mark.parametrize("release", [None, releases.PREVIOUS])
 def test_reads_on_a_follower_are_current_and_do_not_involve_the_third_member(raftd, tmp_path, release):
     cluster = SteppedCluster(raftd, 3, tmp_path)
     reader, *others = cluster

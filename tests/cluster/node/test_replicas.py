@@ -25,12 +25,11 @@ STATUS_IS_REPLICA = 1010
 
 
 @contextlib.contextmanager
-def started(raftd, directory, voters, flags=FLAGS, level=servers.LEVEL):
+def started(raftd, directory, voters, flags=FLAGS):
     with disks.small_logs(directory), SteppedCluster(raftd, voters, directory, flags) as cluster, contextlib.ExitStack() as stack:
         stack.callback(lambda: [node.close() for node in cluster.joiners])
-        if level:
-            with cluster.ticking():
-                servers.wait_version_raised(cluster, level)
+        with cluster.ticking():
+            servers.wait_version_raised(cluster, servers.LEVEL)
         yield cluster
 
 
@@ -104,13 +103,6 @@ def test_raftctl_and_logins_work_at_a_replica(single, raftctl, tmp_path):
     assert not accepts(replica, b"a")
     replica.metadata["token"] = h2c.parse(replica.call(auth + "Authenticate", field(1, "root") + field(2, "secret")))[2][0].decode()
     assert accepts(replica, b"a")
-
-
-def test_replicas_need_cluster_version_5(raftd, tmp_path):
-    with started(raftd, tmp_path, 1, ["--hold-cluster-version"], level=None) as cluster:
-        request = field(1, joiner(cluster).peer_url) + field(members.IS_REPLICA, 1)
-        assert "need cluster version 5" in refusal(cluster[0], members.SERVICE + "MemberAdd", request)[1]
-        assert len(members.members(cluster[0])) == 1
 
 
 def test_a_dead_replica_holds_nothing_back_and_returns_through_a_snapshot(single):

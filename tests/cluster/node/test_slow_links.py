@@ -13,15 +13,12 @@ import members
 import network
 import pytest
 import raftctl
-import releases
 import servers
-import tiers
 import transfers
 from conftest import SteppedCluster, terms
 from waiting import wait_until
 
 LEASE = "/etcdserverpb.Lease/"
-WITHOUT_PINGS = "8b91541"  # release 0.6.0
 VALUE = os.urandom(1_400_000)
 OVERHEAD = 1.6  # headers, heartbeats and TCP's own retransmissions; a second copy exceeds it
 
@@ -52,19 +49,12 @@ def slow_members(node):
 
 
 @each_transport
-@pytest.mark.parametrize("is_old", [False, pytest.param(True, marks=pytest.mark.full)])
-def test_a_learner_gets_each_byte_once(raftd, tmp_path, hosts, is_old, kind):
-    """A learner of release 0.6.0 gives up a snapshot after a second without a heartbeat, so it gets a faster line."""
-    program = releases.program("raftd", WITHOUT_PINGS) if is_old else raftd
-    node = kind(program, tmp_path, "far", host=hosts[1])
-    with kind(program, tmp_path, host=hosts[0]) as leader, contextlib.closing(node):
-        if is_old:
-            leader.stop()
-            leader.program, leader.flags = raftd, ["--hold-cluster-version"]
-            leader.start()
+def test_a_learner_gets_each_byte_once(raftd, tmp_path, hosts, kind):
+    node = kind(raftd, tmp_path, "far", host=hosts[1])
+    with kind(raftd, tmp_path, host=hosts[0]) as leader, contextlib.closing(node):
         with servers.truncating_log([leader], in_flight=1):
             kv.put(leader, b"large", VALUE)
-        hosts[1].limit(50 if is_old else 1)
+        hosts[1].limit(1)
         node.state = "existing"
         members.let_in(leader, node, learner=True)
         wait_until("the learner is ready", lambda: "ready to serve" in node.log_path.read_text())
@@ -163,15 +153,3 @@ def test_a_snapshot_continues_on_the_next_connection(raftd, tmp_path):
         node.release()
         cluster.wait_ready()
         assert node.log_path.read_text().count("snapshot receiving") == 1
-
-
-def test_a_member_that_answers_no_pings_stays_connected(raftd, tmp_path):
-    cluster = SteppedCluster(raftd, 3, tmp_path)
-    cluster[2].program = releases.program("raftd", WITHOUT_PINGS)
-    with cluster:
-        cluster.tick(cluster.ELECTION_TICKS)
-        before = [node.log_path.read_text().count("is unreachable") for node in cluster]
-        cluster.tick(tiers.size(4, 12) * cluster.ELECTION_TICKS)
-        for node in cluster:
-            kv.put(node, b"large", VALUE)
-        assert [node.log_path.read_text().count("is unreachable") for node in cluster] == before

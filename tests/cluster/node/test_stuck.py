@@ -18,7 +18,6 @@ import servers
 from conftest import SteppedCluster, leader_id_of, refused, terms
 from waiting import wait_until
 
-RELEASE_0_7 = "211a34f"
 RELEASE_0_8 = "9b0bbb1"
 STATUS_ERRORS = 8  # the field of StatusResponse
 
@@ -219,25 +218,6 @@ def test_a_member_of_the_last_release_that_is_ahead_is_named_and_gets_no_read_in
     newest.start(wait=False)
     assert wait_problem(stepped_cluster, stepped_cluster[1], "member_ahead", newest.name)["failures_tolerated"] == 0
     stepped_cluster.assert_time_out(newest, (kv.RANGE, kv.get_message(b"key")))
-
-
-@pytest.mark.full
-def test_reverted_voters_of_the_last_release_are_named_and_do_not_take_over(raftd, tmp_path):
-    with SteppedCluster(releases.program("raftd", RELEASE_0_7), 3, tmp_path) as cluster:
-        settle(cluster)
-        new = cluster.followers()[0]
-        new.kill9()
-        new.program = raftd
-        new.start(wait=False)
-        cluster.wait_ready()
-        settle(cluster)
-        cluster.leader().call("/etcdserverpb.Maintenance/MoveLeader", h2c.field(1, members.id_of(new)))
-        for node in revert(cluster, 2)[1]:
-            node.start(wait=False)
-            wait_until("it follows", lambda node=node: node.can_connect() and leader_id_of([node]))
-        assert "no progress" in wait_problem(cluster, new, "no_quorum", "the voters respond")["problems"]["member_lagging"]
-        cluster.tick(3 * cluster.ELECTION_TICKS)
-        assert new.is_leader()
 
 
 def test_a_clone_is_refused_and_named(stepped_cluster, raftd, tmp_path):

@@ -128,14 +128,6 @@ def test_existing_keys_cannot_overfill_the_index_through_leases(node):
                 channel.call(kv.PUT, field(1, key) + field(3, lease))
 
 
-def test_below_cluster_version_7_the_proposer_rejects_new_keys(raftd, tmp_path):
-    with servers.Node(raftd, tmp_path, flags=[SMALL, "--hold-cluster-version"]) as node, node.channel() as channel:
-        with index_full():
-            for i in range(20):
-                kv.put(channel, b"%d" % i + b"n" * 1000000, b"")
-        kv.put(channel, b"0" + b"n" * 1000000, b"changed")
-
-
 # ---- replicas ----
 
 

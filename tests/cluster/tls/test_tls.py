@@ -369,18 +369,6 @@ def test_a_running_cluster_moves_from_http_to_https(raftd, tmp_path, ca, clock):
         writers.check(cluster)
 
 
-def test_an_https_peer_url_needs_a_raised_cluster_version(raftd, tmp_path):
-    with servers.Node(raftd, tmp_path, flags=["--hold-cluster-version"]) as node:
-        new = (members.id_of(node), f"https://127.0.0.1:{node.peer_port}")
-        with pytest.raises(h2c.CallFailed):
-            members.update(node, *new)
-        node.stop()
-        node.flags.clear()
-        node.start()
-        servers.wait_version_raised([node])
-        members.update(node, *new)
-
-
 def test_the_oldest_idle_handshake_is_closed_at_the_limit(raftd, tmp_path, ca, clock):
     """A thousand idle connections do not block another client."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)

@@ -4,9 +4,9 @@
 import contextlib
 import os
 import random
+import re
 import threading
 
-import bulk
 import h2c
 import kv
 import members
@@ -14,6 +14,7 @@ import pytest
 import releases
 import servers
 import tiers
+from rpcs import GRANT
 from waiting import wait_until
 from writers import IS_PACED, Writers
 
@@ -23,8 +24,10 @@ AWAY_WRITES = 300
 COUNTER_CALL_SECONDS = 1  # a call that times out is skipped, so that a member that is being replaced does not stop the counter
 COUNTER_PAUSE_SECONDS = tiers.size(0.02, 0)
 MOVE_LEADER = "/etcdserverpb.Maintenance/MoveLeader"
+HOLD = "--hold-cluster-version"
 
-each_release = pytest.mark.parametrize("release", releases.by_tier(releases.ALL))
+# 0.8.0 and later can run beside this release.
+each_release = pytest.mark.parametrize("release", releases.by_tier(["9b0bbb1", "0abef74", "fa9a11e", releases.PREVIOUS]))
 
 
 class Counter:
@@ -107,7 +110,7 @@ def write_deltas(cluster):
 def test_members_are_replaced_while_clients_write_and_read(raftd, tmp_path, release):
     old = releases.program("raftd", release)
     with servers.Cluster(old, 3, tmp_path, FLAGS) as cluster, contextlib.ExitStack() as stack:
-        deltas = None if release == releases.FIRST else write_deltas(cluster)
+        deltas = write_deltas(cluster)
         writers, counter = Writers(list(cluster), b"upgrade/", is_paced=IS_PACED), Counter(list(cluster))
         with writers, counter:
             first, *others = cluster.followers() + [cluster.leader()]
@@ -131,109 +134,146 @@ def test_members_are_replaced_while_clients_write_and_read(raftd, tmp_path, rele
         assert all(kv.get(node, b"/deltas") == deltas for node in (learner, *cluster))
         for node in (first, learner):
             assert "snapshot installed" in node.log_path.read_text()
-        servers.wait_version_raised(cluster, servers.LEVEL)
 
 
-def put(key):
-    """A RequestOp with request_put = 2."""
-    return h2c.field(2, kv.put_message(key, b"v"))
-
-
-def delete(key):
-    return h2c.field(3, h2c.field(1, key))
-
-
-def txn(*ops):
-    """TxnRequest: success = 2."""
-    return b"".join(h2c.field(2, op) for op in ops)
-
-
-def inside(request):
-    return h2c.field(4, request)
-
-
-def nested(depth):
-    return txn(inside(nested(depth - 1)) if depth else put(b"/deep"))
-
-
-# (service, request, whether a cluster of newer members accepts it). The first release accepts at most the first one.
-REQUESTS = {
-    "large": (kv.PUT, kv.put_message(b"/large", b"x" * (4 << 20)), True),
-    "many": (bulk.TXN, txn(*(put(b"/many/%d" % i) for i in range(600))), True),
-    "deep": (bulk.TXN, nested(12), True),
-    "put, then delete": (bulk.TXN, txn(inside(txn(put(b"/k"))), inside(txn(delete(b"/k")))), True),
-    "delete, then put": (bulk.TXN, txn(inside(txn(delete(b"/k"))), inside(txn(put(b"/k")))), False),
-}
-
-
-def content(node):
-    """Returns (revision, hash), including all writes acknowledged so far."""
-    with node.channel() as channel:
-        revision = kv.revision(channel)
-        return revision, kv.hash_of(channel)
-
-
-def ask_all(cluster):
-    """Sends the requests to the first member. Each must be applied by all members or by none. Returns the names of the accepted ones."""
-    taken = set()
-    for name, (path, request, _) in REQUESTS.items():
-        with contextlib.suppress(h2c.CallFailed):
-            cluster[0].call(path, request)
-            taken.add(name)
-        contents = [content(node) for node in cluster]
-        assert len(set(contents)) == 1, f"{name}: {contents}"
-    return taken
-
-
-@pytest.mark.full
-def test_new_requests_are_rejected_until_the_last_member_is_upgraded(raftd, tmp_path, clock):
-    cluster = servers.Cluster(releases.program("raftd"), 3, tmp_path, clock=clock)
-    cluster[0].program = raftd
-    cluster[0].flags = ["--max-txn-ops=1000", "--max-request-bytes=8000000"]
-    with cluster:
-        with clock.slowed(10):  # a request that times out would count as refused
-            assert ask_all(cluster) <= {"large"}
-        for node in cluster.nodes[1:]:
-            node.stop()
-            node.program = raftd
-            node.start()
-        servers.wait_version_raised(cluster)
-        with clock.slowed(10):
-            assert ask_all(cluster) == {name for name, (_, _, is_taken) in REQUESTS.items() if is_taken}
-
-
-@pytest.mark.parametrize("release", releases.by_tier([releases.FIRST, releases.LOWER_VERSION]))
-def test_a_removed_member_of_an_older_version_exits(raftd, tmp_path, release):
-    """The member was down when it was removed, and the others now use features that it lacks."""
-    cluster = servers.Cluster(releases.program("raftd", release), 3, tmp_path, ["--strict-reconfig-check=false"])
-    with cluster:
-        last = cluster[2]
-        last_id = members.id_of(last)
-        last.stop()
-        for node in cluster.nodes[:2]:
-            node.stop()
-            node.program = raftd
-            node.start(wait=False)
-        members.insist(members.remove, cluster[0], last_id)
-        servers.wait_version_raised(cluster.nodes[:2], servers.LEVEL)
-        last.start(wait=False)
-        members.wait_ended(last)
-        assert "permanently removed from the cluster" in last.log_path.read_text()
+def upgrade_and_return(cluster, raftd):
+    old = cluster[0].program
+    writers, counter = Writers(list(cluster), b"back/", is_paced=IS_PACED), Counter(list(cluster))
+    with writers, counter:
+        for program in (raftd, old):
+            for node in cluster:
+                replace(node, program, writers)
+                check_equal(cluster)
+                counter.wait_for_read()
+    writers.check(cluster)
 
 
 @each_release
 def test_downgraded_members_read_data_from_newer_members(raftd, tmp_path, release):
-    """One member holds the cluster version with its flag (test_cluster_version.py uses etcdctl). All run the current version for a while and
-    write."""
+    with servers.Cluster(releases.program("raftd", release), 3, tmp_path, FLAGS) as cluster:
+        upgrade_and_return(cluster, raftd)
+
+
+def test_a_cluster_that_is_held_at_version_0_is_raised_and_can_still_return(raftd, tmp_path):
+    with servers.Cluster(releases.program("raftd", releases.PREVIOUS), 3, tmp_path, [*FLAGS, HOLD]) as cluster:
+        releases.ask(cluster[1], releases.ENABLE)
+        assert not any(servers.VERSION_RAISED in node.log_path.read_text() for node in cluster)
+        upgrade_and_return(cluster, raftd)
+        for node in cluster:
+            node.call(GRANT, h2c.field(1, 60))
+
+
+# ---- members of 0.7.0 and earlier ----
+
+
+def put_keys(node, prefix):
+    for i in range(20):
+        kv.put(node, b"%s%d" % (prefix, i), b"v")
+
+
+def restart_as(node, program):
+    node.stop()
+    node.program = program
+    node.start(wait=False)
+
+
+@contextlib.contextmanager
+def three_releases(raftd, directory, release):
+    """Yields members of 0.11.0, of this release and of the old one. The first leads, and so sends the second's entries to the third."""
+    with servers.Cluster(releases.program("raftd", release), 3, directory, ["--strict-reconfig-check=false"]) as cluster:
+        if release != releases.FIRST:
+            servers.wait_version_raised(cluster)
+        put_keys(cluster[2], b"/before/")
+        restart_as(cluster[0], releases.program("raftd", releases.PREVIOUS))
+        check_equal(cluster)
+        move_leader(cluster, cluster[0])
+        restart_as(cluster[1], raftd)
+        yield cluster
+
+
+def wait_logged(node, pattern):
+    wait_until(f"{node.name} logs {pattern}", lambda: re.search(pattern, node.log_path.read_text()))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("step", ["upgrade", "remove"])
+def test_the_raise_waits_for_a_member_of_0_1_0_which_would_diverge(raftd, tmp_path, step):
+    with three_releases(raftd, tmp_path, releases.FIRST) as cluster:
+        previous, new, old = cluster
+        old_id = members.id_of(old)
+        wait_logged(new, f"upgrade or remove it peer={old_id:x} event=peer.version_too_old")
+        # The grant and the put with its lease would be skipped by 0.1.0.
+        for path, request in (GRANT, h2c.field(1, 600) + h2c.field(2, 7)), (kv.PUT, kv.put_message(b"/leased", b"v") + h2c.field(3, 7)):
+            with pytest.raises(h2c.CallFailed):
+                new.call(path, request)
+        put_keys(previous, b"/meanwhile/")
+        check_equal(cluster)
+        assert not any(servers.VERSION_RAISED in node.log_path.read_text() for node in cluster)
+        if step == "upgrade":
+            restart_as(old, raftd)
+        else:
+            members.insist(members.remove, new, old_id)
+            members.wait_ended(old)
+        new.call(GRANT, h2c.field(1, 600))
+        check_equal(cluster.running())
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("release", ["7d33b9f", "d41f0b5", "cd66bab", "f649e04", "8b91541", "211a34f"])
+def test_a_member_of_0_2_0_to_0_7_0_exits_at_the_raise_with_its_data(raftd, tmp_path, release):
+    with three_releases(raftd, tmp_path, release) as cluster:
+        previous, new, old = cluster
+        assert members.wait_ended(old) != 0
+        assert "cluster version 10" in old.log_path.read_text() or "level 10" in old.log_path.read_text()
+        put_keys(new, b"/after/")
+        for node in previous, new:
+            node.stop()
+        old.program = raftd
+        old.start(wait=False)
+        wait_until("it serves its own data", lambda: old.can_connect() and len(kv.scan(old, b"/before/", serializable=True)) == 20)
+        for node in previous, new:
+            node.start(wait=False)
+        check_equal(cluster)
+        assert len(kv.scan(old, b"/after/")) == 20
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("release", [releases.FIRST, "211a34f"])
+def test_an_old_member_is_refused_until_it_is_removed_and_then_exits(raftd, tmp_path, release):
+    with servers.Cluster(releases.program("raftd", release), 3, tmp_path, ["--strict-reconfig-check=false"]) as cluster:
+        *upgraded, last = cluster
+        last_id = members.id_of(last)
+        for node in upgraded:
+            restart_as(node, raftd)
+        wait_logged(last, "this raftd is too old for the cluster; upgrade the member")
+        wait_logged(upgraded[0], f"peer={last_id:x} event=peer.version_too_old")
+        members.insist(members.remove, upgraded[0], last_id)
+        members.wait_ended(last)
+        assert "permanently removed from the cluster" in last.log_path.read_text()
+        put_keys(upgraded[0], b"/after/")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("release", [releases.FIRST, "211a34f"])
+def test_one_start_without_a_quorum_closes_the_directory_to_an_old_release(raftd, tmp_path, release):
     old = releases.program("raftd", release)
-    with servers.Cluster(old, 3, tmp_path, FLAGS) as cluster:
-        with Writers(list(cluster), b"back/", is_paced=IS_PACED) as writers:
-            for program in (raftd, old):
-                for node in cluster:
-                    node.flags = FLAGS + (["--hold-cluster-version"] if program == raftd and node is cluster[0] else [])
-                    replace(node, program, writers)
-                    check_equal(cluster)
-        writers.check(cluster)
+    with servers.Cluster(old, 3, tmp_path) as cluster:
+        put_keys(cluster[0], b"/before/")
+        cluster.stop()
+        restart_as(cluster[0], raftd)
+        wait_until("it listens", cluster[0].can_connect)
+        restart_as(cluster[0], old)
+        assert members.wait_ended(cluster[0]) != 0
+        assert "member/identity" in cluster[0].log_path.read_text().splitlines()[-1]
+        for node in cluster:
+            node.program = raftd
+        cluster.start()
+        put_keys(cluster[0], b"/after/")
+        check_equal(cluster)
+        assert len(kv.scan(cluster[2], b"/before/")) == 20
+
+
+# ---- mounts ----
 
 
 def names_in(directory):

@@ -104,9 +104,7 @@ static struct node_cluster c; /* too large for the stack */
 static void begin(void)
 {
     node_cluster_init(&c, 5);
-    node_cluster_upgrade(&c, LEVEL_NOW);
-    while (node_members(c.nodes[0].node)->level < LEVEL_NOW)
-        node_cluster_step(&c);
+    node_cluster_restart(&c);
 }
 
 static void check_is_now(int64_t time_ns)
@@ -190,7 +188,7 @@ static void a_leader_whose_clock_is_set_right_keeps_recent_history(void **state)
     node_cluster_converge(&c);
     c.retention_ns = 10 * search_ns;
     started_ns = c.now_ns;
-    node_cluster_upgrade(&c, LEVEL_NOW);
+    node_cluster_restart(&c);
     leader = &c.nodes[node_cluster_elect(&c)];
     leader->ahead_ns = -HOUR;
     wait_for(started_ns + search_ns - 20 * MS - c.now_ns);

@@ -114,12 +114,12 @@ static void set_follower_syncs(unsigned steps)
     c.nodes[writer].sync_steps = c.nodes[other].sync_steps = steps;
 }
 
-static void start_cluster(unsigned level)
+static void start_cluster(void)
 {
     node_cluster_init(&c, 1);
     for (unsigned i = 0; i < NODES; i++)
         c.nodes[i].sync_steps = FAST_SYNC_STEPS;
-    node_cluster_upgrade(&c, level);
+    node_cluster_restart(&c);
     c.in_order = true;
     c.trip_steps = CROSSING_STEPS;
     settle();
@@ -133,7 +133,7 @@ static void start_cluster(unsigned level)
 static int setup(void **state)
 {
     (void)state;
-    start_cluster(LEVEL_NOW);
+    start_cluster();
     return 0;
 }
 
@@ -180,14 +180,6 @@ static void offers_end_when_the_index_is_half_full(void **state)
     assert_int_equal(put(writer, 1), 4);
     set_index_limit(used * 10);
     assert_int_equal(put(writer, 1), 2);
-}
-
-static void there_are_no_offers_while_proposers_preview_writes(void **state)
-{
-    (void)state;
-    start_cluster(LEVEL_0_5);
-    assert_int_equal(c.nodes[writer].node->state.members.level, LEVEL_0_5);
-    assert_int_equal(put(writer, 1), 4);
 }
 
 static void reads_beside_an_offer_take_one_round_trip(void **state)
@@ -307,7 +299,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_put_takes_one_round_trip_from_every_member, setup, teardown),
         cmocka_unit_test_setup_teardown(large_puts_and_other_commands_take_two_round_trips, setup, teardown),
         cmocka_unit_test_setup_teardown(offers_end_when_the_index_is_half_full, setup, teardown),
-        cmocka_unit_test_teardown(there_are_no_offers_while_proposers_preview_writes, teardown),
         cmocka_unit_test_setup_teardown(reads_beside_an_offer_take_one_round_trip, setup, teardown),
         cmocka_unit_test_setup_teardown(reads_do_not_wait_for_slow_followers, setup, teardown),
         cmocka_unit_test_setup_teardown(reads_do_not_wait_for_a_slow_follower_if_the_other_is_dead, setup, teardown),

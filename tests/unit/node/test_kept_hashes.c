@@ -69,12 +69,8 @@ static void compact(mvcc_rev rev)
 
 static void begin(uint64_t seal_entries)
 {
-    const uint8_t raise[] = {0x08, LEVEL_0_2, 0x10, 0x7f};
-
     now = 0;
-    level = LEVEL_0_2;
     open_node(1, seal_entries, false);
-    propose(COMMAND_LEVEL, slice_of(raise, sizeof raise));
     pass(20);
 }
 

@@ -24,13 +24,7 @@ static struct node_cluster c; /* too large for the stack */
 static void begin(uint64_t seed)
 {
     node_cluster_init(&c, seed);
-    for (unsigned i = 0; i < NODES; i++) {
-        node_cluster_kill(&c, i);
-        c.nodes[i].level = LEVEL_0_2; /* a cluster version that supports leases */
-        node_cluster_start(&c, i);
-    }
-    for (unsigned i = 0; i < NODES; i++)
-        node_cluster_publish(&c, i);
+    node_cluster_restart(&c);
     node_cluster_steps(&c, ENOUGH);
 }
 

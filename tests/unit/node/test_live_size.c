@@ -12,11 +12,10 @@
 
 static struct node_cluster cluster; /* too large for the stack */
 
-/* Compaction needs a cluster version above that of the first release. */
 static void start_cluster(void)
 {
     node_cluster_init(&cluster, 1);
-    node_cluster_upgrade(&cluster, LEVEL_NOW);
+    node_cluster_restart(&cluster);
     node_cluster_steps(&cluster, SETTLE_STEPS);
 }
 

@@ -16,19 +16,11 @@ static struct node_cluster c; /* too large for the stack */
 
 static const struct principal somebody = {.place = PLACE_UNIX, .uid = 5};
 
-static void begin(unsigned last_level)
+static void begin(void)
 {
     node_cluster_init(&c, 7);
-    for (unsigned i = 0; i < NODES; i++) {
-        node_cluster_kill(&c, i);
-        c.nodes[i].level = i + 1 < NODES ? LEVEL_0_2 : last_level;
-        node_cluster_start(&c, i);
-    }
-    for (unsigned i = 0; i < NODES; i++)
-        node_cluster_publish(&c, i);
+    node_cluster_restart(&c);
     node_cluster_steps(&c, ENOUGH);
-    for (unsigned i = 0; i < NODES; i++)
-        assert_int_equal(node_members(c.nodes[i].node)->level, last_level);
 }
 
 static void on_done(void *arg, enum status st, struct slice answer)
@@ -80,7 +72,7 @@ static raft_term term(unsigned node)
 static void writes_in_flight_when_the_leader_dies_are_applied_once(void **state)
 {
     (void)state;
-    begin(LEVEL_0_2);
+    begin();
     for (unsigned round = 0; round < 20; round++) {
         unsigned leader = node_cluster_elect(&c), one = (leader + 1) % NODES, other = (leader + 2) % NODES;
         enum status first, second;
@@ -110,7 +102,7 @@ static void a_lost_proposal_is_resent_to_the_same_leader(void **state)
     raft_term before;
 
     (void)state;
-    begin(LEVEL_0_2);
+    begin();
     follower = (node_cluster_elect(&c) + 1) % NODES;
     before = term(follower);
     assert_int_equal(put(follower, "k", &st), ST_OK);
@@ -134,7 +126,7 @@ static void a_lost_keep_alive_is_resent_while_others_arrive(void **state)
     unsigned follower;
 
     (void)state;
-    begin(LEVEL_0_2);
+    begin();
     follower = (node_cluster_elect(&c) + 1) % NODES;
     keep_alive(follower, &lost);
     lose_a_step_of(follower);
@@ -155,7 +147,7 @@ static void a_lost_proposal_is_resent_over_a_slow_link(void **state)
     raft_term before;
 
     (void)state;
-    begin(LEVEL_0_2);
+    begin();
     c.election_ticks = 50;
     for (unsigned i = 0; i < NODES; i++) {
         node_cluster_kill(&c, i);
@@ -197,7 +189,7 @@ static void a_lost_membership_change_is_resent(void **state)
     unsigned follower;
 
     (void)state;
-    begin(LEVEL_0_2);
+    begin();
     follower = (node_cluster_elect(&c) + 1) % NODES;
     assert_int_equal(node_change_members(c.nodes[follower].node, &somebody, &change, INT64_MAX, on_done, &st, NULL), ST_OK);
     lose_a_step_of(follower);
@@ -215,7 +207,7 @@ static void a_resent_write_keeps_its_principal(void **state)
     unsigned follower;
 
     (void)state;
-    begin(LEVEL_0_2);
+    begin();
     follower = (node_cluster_elect(&c) + 1) % NODES;
     assert_int_equal(
         node_propose(c.nodes[follower].node, &somebody, COMMAND_ALARM, slice_of(disarm, sizeof disarm), INT64_MAX, on_done, &st, NULL),
@@ -224,24 +216,6 @@ static void a_resent_write_keeps_its_principal(void **state)
     node_cluster_steps(&c, ENOUGH);
     assert_int_equal(st, ST_OK);
     check_reported("alarm disarm NOSPACE", 2, follower);
-    node_cluster_fini(&c);
-}
-
-/* Leaders of older versions forward the proposals that they receive, so a retry might be applied twice. */
-static void a_lost_write_times_out_with_older_members(void **state)
-{
-    unsigned follower;
-    enum status st;
-
-    (void)state;
-    begin(0);
-    follower = (node_cluster_elect(&c) + 1) % NODES;
-    assert_int_equal(put(follower, "k", &st), ST_OK);
-    lose_a_step_of(follower);
-    while (st == ST_COUNT)
-        node_cluster_step(&c);
-    assert_int_equal(st, ST_TIMEOUT);
-    assert_int_equal(version(follower, "k"), 0);
     node_cluster_fini(&c);
 }
 
@@ -254,7 +228,6 @@ int main(void)
         cmocka_unit_test(a_lost_keep_alive_is_resent_while_others_arrive),
         cmocka_unit_test(a_lost_membership_change_is_resent),
         cmocka_unit_test(a_resent_write_keeps_its_principal),
-        cmocka_unit_test(a_lost_write_times_out_with_older_members),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

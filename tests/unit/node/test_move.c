@@ -40,12 +40,10 @@ static struct node *leader(void)
     return c.nodes[node_cluster_elect(&c)].node;
 }
 
-static void begin(unsigned level)
+static void begin(void)
 {
     node_cluster_init(&c, 11);
-    node_cluster_upgrade(&c, level);
-    for (unsigned i = 0; i < ENOUGH && node_members(c.nodes[0].node)->level < level; i++)
-        node_cluster_step(&c);
+    node_cluster_restart(&c);
 }
 
 static void write_tree(int64_t lease)
@@ -104,7 +102,7 @@ static void the_leader_keeps_leadership_during_a_move(void **state)
     unsigned first;
 
     (void)state;
-    begin(LEVEL_0_2);
+    begin();
     write_tree(0);
     first = node_cluster_elect(&c);
     node_get_raft_status(c.nodes[first].node, &before);
@@ -125,7 +123,7 @@ static void members_killed_during_a_move_converge(void **state)
     enum status moved;
 
     (void)state;
-    begin(LEVEL_0_2);
+    begin();
     write_tree(0);
     propose_move(leader(), &moved);
     for (unsigned i = 0; i < NODES; i++) {
@@ -157,7 +155,7 @@ static void a_backup_during_a_move_has_the_leases_from_before_it(void **state)
     struct node *n;
 
     (void)state;
-    begin(LEVEL_0_2);
+    begin();
     n = leader();
     /* a LeaseGrantRequest for 100 seconds, with the ID 1 */
     assert_int_equal(node_propose(n, NULL, COMMAND_LEASE_GRANT, slice_of_text("\10\144\20\1"), INT64_MAX, on_done, &granted, NULL), ST_OK);
@@ -193,7 +191,7 @@ static void a_write_whose_response_is_too_large_counts_as_growth(void **state)
     struct node *n;
 
     (void)state;
-    begin(LEVEL_NOW);
+    begin();
     write_tree(0);
     n = leader();
     wire_text(&request, 1, "a");
@@ -217,17 +215,6 @@ static void a_write_whose_response_is_too_large_counts_as_growth(void **state)
     node_cluster_fini(&c);
 }
 
-static void an_older_cluster_does_not_support_moves(void **state)
-{
-    enum status st;
-
-    (void)state;
-    node_cluster_init(&c, 3);
-    st = node_propose(leader(), NULL, COMMAND_MOVE, slice_of_text("\n\1a\22\1b"), INT64_MAX, on_done, &st, NULL);
-    assert_int_equal(st, ST_UNKNOWN_METHOD);
-    node_cluster_fini(&c);
-}
-
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
@@ -235,7 +222,6 @@ int main(void)
         cmocka_unit_test(members_killed_during_a_move_converge),
         cmocka_unit_test(a_backup_during_a_move_has_the_leases_from_before_it),
         cmocka_unit_test(a_write_whose_response_is_too_large_counts_as_growth),
-        cmocka_unit_test(an_older_cluster_does_not_support_moves),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -12,6 +12,7 @@
 
 static int64_t now_ns;
 static enum status answer_status;
+static unsigned applied_version; /* of the test's own commands: a log can hold what today's rules reject */
 
 static void on_done(void *arg, enum status st, struct slice answer)
 {
@@ -23,7 +24,9 @@ static void on_done(void *arg, enum status st, struct slice answer)
 static void propose(enum command_kind kind, struct slice payload)
 {
     assert_int_equal(node_propose(node, NULL, kind, payload, INT64_MAX, on_done, NULL, NULL), ST_OK);
+    node->state.members.level = applied_version;
     node_run(node);
+    node->state.members.level = LEVEL_NOW;
     assert_int_equal(answer_status, ST_OK);
 }
 
@@ -37,21 +40,13 @@ static void pass(int64_t seconds)
     }
 }
 
-static void begin_at(uint8_t version)
+static void begin(void)
 {
-    const uint8_t raise[] = {0x08, version, 0x10, 0x7f};
-
-    level = version;
+    applied_version = LEVEL_NOW;
     now_ns = NS_PER_S;
     open_node(1, UINT64_MAX, false);
     node_run(node);
-    propose(COMMAND_LEVEL, slice_of(raise, sizeof raise));
     pass(2);
-}
-
-static void begin(void)
-{
-    begin_at(LEVEL_0_2);
 }
 
 static bool has(const char *key, const char *value)
@@ -174,6 +169,7 @@ static void a_rollback_outside_its_directory_does_nothing(void **state)
 
     (void)state;
     begin();
+    applied_version = LEVEL_0_3;
     for (size_t i = 0; i < sizeof elsewhere / sizeof *elsewhere; i++) {
         publish(elsewhere[i]);
         pass(SECONDS + 2);
@@ -308,7 +304,7 @@ static void a_rejected_staged_rollback_does_not_drop_another_of_its_revision(voi
     struct buf txn = {0};
 
     (void)state;
-    begin_at(LEVEL_0_3);
+    begin();
     stage_undo();
     add_put(&txn, slice_of_text("/app/a"), slice_of_text("new"));
     add_staged_pending(&txn, "/aaa/"); /* its chunk is missing */
@@ -325,7 +321,7 @@ static void publish_with_staged_undo(void)
 {
     struct buf txn = {0};
 
-    begin_at(LEVEL_0_4);
+    begin();
     stage_undo();
     add_put(&txn, slice_of_text("/app/a"), slice_of_text("new"));
     add_staged_pending(&txn, "/app/");
@@ -360,7 +356,7 @@ static void a_key_that_a_scan_missed_during_its_commit_is_rolled_back(void **sta
     size_t opened, write;
 
     (void)state;
-    begin_at(LEVEL_0_4);
+    begin();
     stage_undo();
     node->options.slice_keys = 1;
     wire_text(&request, 1, "/app/");
@@ -414,7 +410,7 @@ static void users_take_turns_and_a_costly_rollback_causes_a_pause(void **state)
     struct buf key = {0};
 
     (void)state;
-    begin_at(LEVEL_0_4);
+    begin();
     node->options.stopwatch_ns_fn = slow_stopwatch_ns;
     store_rollback_as("greedy", "/app/1/", SECONDS);
     store_rollback_as("greedy", "/app/2/", SECONDS);

@@ -17,7 +17,6 @@
 enum { SUCCESS = 2 };
 enum { OP_PUT = 2, OP_DELETE = 3, OP_PATCH = 1000 };
 
-static const uint8_t versions[] = {LEVEL_0_5, LEVEL_0_6};
 static const uint8_t zeros[2 * RECORD_BYTES];
 static int64_t now_ns;
 static enum status answer_status;
@@ -53,15 +52,6 @@ static void pass(int64_t seconds)
     }
 }
 
-static void raise_to(uint8_t version)
-{
-    const uint8_t raise[] = {0x08, version, 0x10, 0x7f};
-
-    assert_int_equal(node_propose(node, NULL, COMMAND_LEVEL, slice_of(raise, sizeof raise), INT64_MAX, on_done, NULL, NULL), ST_OK);
-    node_run(node);
-    assert_int_equal(node->state.members.level, version);
-}
-
 static void add_user(const char *name, const char *from, const char *to)
 {
     struct auth_permission p = {AUTH_READ_WRITE, slice_of_text(from), slice_of_text(to)};
@@ -75,12 +65,11 @@ static void add_user(const char *name, const char *from, const char *to)
 
 static void begin(void **state)
 {
-    level = LEVEL_NOW;
+    (void)state;
     now_ns = NS_PER_S;
     open_node(1, UINT64_MAX, false);
     node->state.record_bytes_max = RECORD_BYTES;
     node_run(node);
-    raise_to(*(const uint8_t *)*state);
     pass(2);
     add_user("root", "/", "0");
     add_user("alice", "/app/", "/app0");
@@ -238,12 +227,10 @@ static void a_move_does_not_decode_attributes_of_too_many_parts(void **state)
 
 static void a_move_keeps_the_attributes_of_the_name_without_the_nul(void **state)
 {
-    bool is_old = *(const uint8_t *)*state < LEVEL_0_6;
-
     begin(state);
     assert_int_equal(put("root", TEXT("\0attr:/app/\0x/"), TEXT(""), 0), ST_OK);
     assert_int_equal(put("root", TEXT("/app/y/"), TEXT(""), 0), ST_OK);
-    assert_int_equal(move("alice", TEXT("/app/y"), TEXT("/app/\0x")), is_old ? ST_MOVE_OVERLAPS : ST_OK);
+    assert_int_equal(move("alice", TEXT("/app/y"), TEXT("/app/\0x")), ST_OK);
     assert_true(exists(TEXT("\0attr:/app/\0x/")));
     assert_int_equal(move("alice", TEXT("/app/y"), TEXT("/app/\0z")), ST_OK);
     close_node();
@@ -390,14 +377,13 @@ static struct buf message_with_repeats(bool is_chunk)
 
 static void a_stored_request_cannot_repeat_a_field_without_limit(void **state)
 {
-    bool is_old = *(const uint8_t *)*state < LEVEL_0_6;
     struct buf rollback = message_with_repeats(false), chunk = message_with_repeats(true), key = {0}, commit = {0};
     size_t chunks;
 
     begin(state);
     node->state.record_bytes_max = RECORD_BYTES_MAX;
     pending_key(TEXT("/app/"), SECONDS, &key);
-    assert_int_equal(put("root", buf_slice(&key), buf_slice(&rollback), 0), is_old ? ST_OK : ST_RESERVED_KEY);
+    assert_int_equal(put("root", buf_slice(&key), buf_slice(&rollback), 0), ST_RESERVED_KEY);
     grant("root");
     staging_key(TEXT("/app/"), LEASE, 0, &key);
     assert_int_equal(put("root", buf_slice(&key), buf_slice(&chunk), LEASE), ST_OK);
@@ -406,7 +392,7 @@ static void a_stored_request_cannot_repeat_a_field_without_limit(void **state)
     wire_int(&commit, 1, LEASE);
     wire_uint(&commit, 3, 1);
     wire_close(&commit, chunks);
-    assert_int_equal(run("root", COMMAND_COMMIT, &commit), is_old ? ST_OK : ST_TOO_MANY_OPS);
+    assert_int_equal(run("root", COMMAND_COMMIT, &commit), ST_TOO_MANY_OPS);
     buf_fini(&rollback);
     buf_fini(&chunk);
     buf_fini(&key);
@@ -421,8 +407,7 @@ static void a_rollback_beyond_the_size_of_a_command_is_dropped(void **state)
     while (buf_len(&directory) < RECORD_BYTES)
         buf_append(&directory, "/app/", 5);
     pending_key(buf_slice(&directory), SECONDS, &key);
-    if (node->state.members.level >= LEVEL_0_6)
-        assert_int_equal(put("root", buf_slice(&key), TEXT(""), 0), ST_RECORD_TOO_LARGE);
+    assert_int_equal(put("root", buf_slice(&key), TEXT(""), 0), ST_RECORD_TOO_LARGE);
     node->state.record_bytes_max = RECORD_BYTES_MAX; /* an earlier release accepted it */
     node->options.bounds.command_bytes_max = 2 * buf_len(&key);
     assert_int_equal(put("root", buf_slice(&key), TEXT(""), 0), ST_OK);
@@ -434,26 +419,23 @@ static void a_rollback_beyond_the_size_of_a_command_is_dropped(void **state)
     close_node();
 }
 
-#define AT_VERSION(test, i) cmocka_unit_test_prestate_setup_teardown(test, set_up, tear_down, (void *)(uintptr_t)&versions[i])
-#define AT_BOTH_VERSIONS(test) AT_VERSION(test, 0), AT_VERSION(test, 1)
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        AT_BOTH_VERSIONS(a_move_cannot_grow_a_record_beyond_the_limit),
-        AT_BOTH_VERSIONS(a_patch_cannot_grow_a_record_beyond_the_limit),
-        AT_BOTH_VERSIONS(an_oversized_record_can_be_shortened_or_deleted),
-        AT_BOTH_VERSIONS(a_patch_does_not_meet_a_value_that_its_command_replaced),
-        AT_BOTH_VERSIONS(a_move_does_not_decode_attributes_of_too_many_parts),
-        AT_BOTH_VERSIONS(a_move_keeps_the_attributes_of_the_name_without_the_nul),
-        AT_BOTH_VERSIONS(a_move_needs_the_right_to_the_lease_of_each_key),
-        AT_BOTH_VERSIONS(a_moved_key_on_the_lease_of_a_lock_keeps_its_value),
-        AT_BOTH_VERSIONS(a_removed_user_does_not_revive_a_deleted_key),
-        AT_BOTH_VERSIONS(a_removed_user_does_not_revive_a_deleted_key_from_a_chunk),
-        AT_BOTH_VERSIONS(a_removed_user_does_not_restore_the_mode_of_a_rewritten_file),
-        AT_BOTH_VERSIONS(a_rollback_does_not_decode_attributes_of_too_many_parts),
-        AT_BOTH_VERSIONS(a_stored_request_cannot_repeat_a_field_without_limit),
-        AT_BOTH_VERSIONS(a_rollback_beyond_the_size_of_a_command_is_dropped),
+        cmocka_unit_test_setup_teardown(a_move_cannot_grow_a_record_beyond_the_limit, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_patch_cannot_grow_a_record_beyond_the_limit, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_oversized_record_can_be_shortened_or_deleted, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_patch_does_not_meet_a_value_that_its_command_replaced, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_move_does_not_decode_attributes_of_too_many_parts, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_move_keeps_the_attributes_of_the_name_without_the_nul, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_move_needs_the_right_to_the_lease_of_each_key, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_moved_key_on_the_lease_of_a_lock_keeps_its_value, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_removed_user_does_not_revive_a_deleted_key, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_removed_user_does_not_revive_a_deleted_key_from_a_chunk, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_removed_user_does_not_restore_the_mode_of_a_rewritten_file, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_rollback_does_not_decode_attributes_of_too_many_parts, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_stored_request_cannot_repeat_a_field_without_limit, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_rollback_beyond_the_size_of_a_command_is_dropped, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

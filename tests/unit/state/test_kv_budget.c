@@ -152,33 +152,6 @@ static void range_deletes_are_charged_but_need_no_memory_or_space(void **state)
     assert_needs(&header.budget.delete_bytes, (uint64_t)2 * KEYS * (72 + KEY_BYTES), ST_DELETE_TOO_LARGE);
 }
 
-static enum status count_put(void *count, const struct kv_write *w)
-{
-    *(unsigned *)count += !w->is_delete;
-    return ST_OK;
-}
-
-/* The check runs on the event loop, and a tree can have gigabytes. */
-static void the_preview_of_a_move_reads_only_the_start_of_its_tree(void **state)
-{
-    Raftfs__MoveRequest move = RAFTFS__MOVE_REQUEST__INIT;
-    unsigned count = 0;
-    char key[16];
-
-    (void)state;
-    begin();
-    for (unsigned i = 0; i < 2 * KV_PREVIEW_BATCHES; i++) {
-        snprintf(key, sizeof key, "a/%u", i);
-        assert_int_equal(mvcc_put(store, slice_of_text(key), slice_of_text(VALUE), 0), ST_OK);
-    }
-    mvcc_end(store);
-    move.from = field_of_slice(slice_of_text("a"));
-    move.to = field_of_slice(slice_of_text("b"));
-    header = (struct kv_header){.slice_keys = 1, .level = LEVEL_NOW, .is_preview = true, .write_fn = count_put, .write_arg = &count};
-    assert_int_equal(command_row_of(COMMAND_MOVE)->preview_fn(store, &header, &move.base), ST_OK);
-    assert_in_range(count, 1, KV_PREVIEW_BATCHES);
-}
-
 static void older_cluster_versions_have_no_budget(void **state)
 {
     (void)state;
@@ -195,7 +168,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_patch_is_charged_as_its_whole_value, set_up, tear_down),
         cmocka_unit_test_setup_teardown(compares_filters_and_previous_values_are_charged, set_up, tear_down),
         cmocka_unit_test_setup_teardown(range_deletes_are_charged_but_need_no_memory_or_space, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(the_preview_of_a_move_reads_only_the_start_of_its_tree, set_up, tear_down),
         cmocka_unit_test_setup_teardown(older_cluster_versions_have_no_budget, set_up, tear_down),
     };
 
