@@ -75,7 +75,7 @@ def test_the_database_file_of_a_stopped_member_is_imported(tmp_path):
         assert contents.describe(raftd) == expected
 
 
-@pytest.mark.parametrize("release", [None, "7d33b9f"])
+@pytest.mark.parametrize("release", [None, pytest.param("7d33b9f", marks=pytest.mark.full)])
 def test_a_locked_user_stays_locked_in_etcd(release, tmp_path):
     """Emptying a password locks the user. Release 0.2.0 stored a hash of the empty password instead, which etcd would accept."""
     with servers.Node(programs.peer(f"raftd-{release}") if release else programs.raftd_or_skip(), tmp_path, flags=moves.FLAGS) as raftd:

@@ -10,7 +10,7 @@ import pytest
 import releases
 import servers
 from ctl.data_commands import run
-from releases import ENABLE, ask, cluster_version
+from releases import ENABLE, ask
 
 LEASE = "/etcdserverpb.Lease/Lease"
 
@@ -70,22 +70,20 @@ def test_an_upgrade_heals_the_leases_of_a_cluster_that_release_0_5_restored(raft
         run(old_raftctl, "--endpoints", old.client_url, "snapshot", "save", tmp_path / "saved")
     with restored(old_raftd, old_raftctl, tmp_path / "saved", 3, clock) as cluster:
         keep_alive(cluster.leader())
+        cluster.stop()  # that release cannot run beside this one
         for node in cluster:
-            node.stop()
             node.program = raftd
-            node.start()
+        cluster.start()
         clock.advance(TTL / 2)
         keep_alive(cluster.leader())
         cluster.leader().stop()
         assert is_nearly_new(cluster.leader())
 
 
-def test_a_restore_keeps_a_hold_on_the_cluster_version(raftd, raftctl, tmp_path):
-    with servers.Node(raftd, tmp_path, "old", ["--hold-cluster-version"]) as old:
+def test_a_restore_ends_a_hold_below_version_10(raftd, raftctl, tmp_path):
+    with servers.Node(releases.program("raftd", releases.PREVIOUS), tmp_path, "old", ["--hold-cluster-version"]) as old:
         ask(old, ENABLE)
-        held = cluster_version(old)
         run(raftctl, "--endpoints", old.client_url, "snapshot", "save", tmp_path / "saved")
     with restored(raftd, raftctl, tmp_path / "saved", 1) as cluster:
-        cluster.wait_idle()
-        assert servers.VERSION_RAISED not in cluster[0].log_path.read_text()
-        assert cluster_version(cluster[0]) == held
+        servers.wait_version_raised(cluster, servers.LEVEL)
+        grant(cluster[0])

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A backup is a single file that is rejected unless it is intact. A cluster restored from it has all the state of the old one."""
 
-import contextlib
 import datetime
 import re
 import subprocess
@@ -177,23 +176,16 @@ def test_a_member_without_a_quorum_saves_what_it_has_and_warns(raftd, raftctl, t
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("has_keys", [False, True])
-def test_raftctl_notices_that_a_member_of_0_5_has_no_quorum(raftctl, tmp_path, has_keys):
-    """That release sends what it has, without a mark."""
-    with contextlib.closing(servers.Cluster(programs.peer("raftd-f649e04"), 2, tmp_path)) as cluster:
-        if has_keys:
-            cluster.start()
-            cluster[0].call(kv.PUT, kv.put_message(b"a", b"1"))
-            cluster[1].kill9()
-        else:
-            cluster[0].start(wait=False)
-            members.wait_until(cluster[0].can_connect, "it listens")
+def test_raftctl_notices_that_a_member_of_etcd_has_no_quorum(raftctl, tmp_path):
+    """etcd sends what it has, without a mark."""
+    with servers.Cluster(programs.peer("etcd-3.7.1"), 2, tmp_path) as cluster:
+        cluster[0].call(kv.PUT, kv.put_message(b"a", b"1"))
+        cluster[1].kill9()
         for path in (tmp_path / "saved", "-"):
             command = [raftctl, "--endpoints", cluster[0].client_url, "--command-timeout=1s", "snapshot", "save", path]
             done = subprocess.run(command, capture_output=True, timeout=servers.PATIENCE_SECONDS, check=False)
-            assert (done.returncode == 0) == has_keys
-            assert (b"may lack recent writes" if has_keys else b"not saved, because the member has no keys") in done.stderr
-    assert (tmp_path / "saved").exists() == has_keys
+            assert done.returncode == 0 and b"may lack recent writes" in done.stderr, done.stderr
+    assert (tmp_path / "saved").exists()
 
 
 def test_a_backup_of_a_lagging_member_has_every_acknowledged_write(cluster, raftctl, tmp_path):

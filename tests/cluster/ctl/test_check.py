@@ -16,12 +16,13 @@ import servers
 from ctl.data_commands import DAMAGED, INTACT, REFUSED, check
 from damage import flip
 from pacing import paced
+from storage import samples
 
 
 @contextlib.contextmanager
-def killed_member(raftd, tmp_path, *flags):
+def killed_member(raftd, tmp_path):
     """Yields a killed member that has several segments and a log."""
-    with paced(servers.Node(raftd, tmp_path, flags=["--memtable-bytes=65536", *flags])) as node:
+    with paced(servers.Node(raftd, tmp_path, flags=["--memtable-bytes=65536"])) as node:
         with node.channel() as channel:
             for i in range(400):
                 kv.put(channel, b"key/%d" % (i % 50), b"value of %03d " % i * 50)
@@ -105,9 +106,9 @@ def test_corruption_is_reported_with_advice(raftctl, directory, damage):
 
 
 def test_a_corrupt_keys_file_loses_no_data(raftd, raftctl, tmp_path):
-    with killed_member(raftd, tmp_path, "--hold-cluster-version") as node:
-        flip(sorted(node.files("member/store/*.keys"))[0], 100)
-        status, said = check(raftctl, node.data_dir)
+    node = samples.killed_at(0, raftd, tmp_path)
+    flip(sorted(node.files("member/store/*.keys"))[0], 100)
+    status, said = check(raftctl, node.data_dir)
     assert status == INTACT and "no data is lost" in said, said
 
 

@@ -20,6 +20,7 @@ import servers
 import terminals
 import traced
 from conftest import refused
+from storage import samples
 
 DONE, REFUSED, USAGE_ERROR, DAMAGED = range(4)
 KEYS = {b"key/%d" % i: b"%04d" % i * 25 for i in range(1000)}
@@ -141,16 +142,13 @@ def test_restore_rejects_a_directory_inside_another_member(raftctl, backup, rest
     expect(DONE, "restored", raftctl, "snapshot", "restore", backup, f"--data-dir={tmp_path}/member")
 
 
-def test_the_restored_store_is_packed_only_if_its_format_excludes_older_releases(raftd, raftctl, backup, tmp_path):
-    def restored(path, directory):
-        """Returns whether the store is smaller than the backup, and the format version of the identity file."""
-        expect(DONE, "restored", raftctl, "snapshot", "restore", path, f"--data-dir={directory}")
-        member = directory / "member"
-        return servers.bytes_in(member / "store.1") < path.stat().st_size, (member / "identity").read_bytes()[8]
-
-    assert restored(backup, tmp_path / "new") == (True, 3)
-    with servers.Node(raftd, tmp_path, flags=["--hold-cluster-version"]) as node:
-        assert restored(save(raftctl, node), tmp_path / "held") == (False, 2)
+def test_a_restored_store_is_packed_and_closed_to_releases_that_cannot_read_it(raftd, raftctl, tmp_path):
+    """Release 0.1.0, which can read this backup, knows only the formats 1 and 2 of the identity file."""
+    node = samples.killed_at(0, raftd, tmp_path)
+    node.wipe()
+    expect(DONE, "restored", raftctl, "snapshot", "restore", tmp_path / "backup", f"--data-dir={node.data_dir}")
+    assert samples.segment_formats(node) == {4}
+    assert (node.data_dir / "member" / "identity").read_bytes()[8] == 3
 
 
 def crc32c(data):

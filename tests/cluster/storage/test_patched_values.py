@@ -170,17 +170,16 @@ def test_a_backup_contains_the_value(raftd, raftctl, trio, values, tmp_path):
 
 
 @pytest.mark.full
-def test_delta_chains_survive_an_upgrade_with_a_held_version_and_a_downgrade(raftd, tmp_path):
+def test_delta_chains_survive_an_upgrade_from_format_3(raftd, tmp_path):
     """Release 0.2.0 writes format 3, which today's raftd cannot write. Its compactions must keep the bases of those deltas."""
-    old = releases.program("raftd", "7d33b9f")
-    with servers.Cluster(old, 1, tmp_path, flags=FLAGS) as cluster:
+    with servers.Cluster(releases.program("raftd", "7d33b9f"), 1, tmp_path, flags=FLAGS) as cluster:
         node = cluster[0]
         servers.wait_version_raised(cluster)
         values = Values(cluster)
         values.change()
-        for program, flags in ((raftd, ["--hold-cluster-version"]), (old, []), (raftd, []), (raftd, [])):
+        for _ in range(2):
             node.stop()
-            node.program, node.flags = program, FLAGS + flags
+            node.program = raftd
             node.start()
             values.check(cluster)
             with node.channel() as channel:
@@ -188,6 +187,5 @@ def test_delta_chains_survive_an_upgrade_with_a_held_version_and_a_downgrade(raf
                     revision = kv.put(channel, b"filling", bytes(MEMTABLE))
                     values.patch(channel, KEYS[0])  # the other keys keep their old chains
             compact(node, revision, physical=True)
-            if program != old:  # wait_idle needs counters that the release lacks
-                node.wait_idle()
+            node.wait_idle()
             values.check(cluster)

@@ -342,10 +342,10 @@ def test_a_write_during_a_download_of_the_cache_shows_in_an_outage(link, keys, m
     assert "own" in os.listdir(mount.path) and read(mount.at("own")) == b"1"
 
 
-@pytest.fixture(params=["raftd-9b0bbb1", ETCD])
-def torn(request, mount_on, tmp_path, clock):
-    """(link, mount, overwrite). The file f has been overwritten, on a store whose events do not say that its mode has stayed."""
-    with servers.Node(programs.peer(request.param), tmp_path) as node, HalfWatch(node.client_port) as link:
+@pytest.fixture
+def torn(mount_on, tmp_path, clock):
+    """(link, mount, overwrite). The file f has been overwritten, on etcd, whose events do not say that its mode has stayed."""
+    with servers.Node(programs.peer(ETCD), tmp_path) as node, HalfWatch(node.client_port) as link:
         other = mount_on(node, "commit=close")  # each overwrite is one revision
         sh("echo hello >f; chmod 640 f; touch lock; printf old >other", cwd=other.path)
         mount = mount_on(None, f"keep={tmp_path}/kept", source=link.url, clock=clock)

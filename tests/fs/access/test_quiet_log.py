@@ -18,7 +18,7 @@ from h2c import field
 
 AUTH = "/etcdserverpb.Auth/"
 APP = "/team/app"
-RELEASES = [pytest.param(None, id="current"), pytest.param("d41f0b5", id="0.3.0", marks=pytest.mark.full)]
+RELEASES = [pytest.param(None, id="current"), pytest.param("e79a464", id="0.11.0", marks=pytest.mark.full)]
 
 
 def log_in(channel, name):

@@ -32,7 +32,7 @@ def error_of(mount):
     return refusal(lambda: read(mount.at("f")))
 
 
-@pytest.mark.parametrize("keep", [None, "8b91541"], indirect=True)
+@pytest.mark.parametrize("keep", [None, pytest.param("8b91541", marks=pytest.mark.full)], indirect=True)
 def test_a_cache_that_is_too_old_is_not_served(alone, keep, mount_on, virtual_clock):
     virtual_clock.set_wall_ahead(30 * DAY)
     for _ in range(2):  # a start without the store does not make the cache younger

@@ -213,19 +213,12 @@ def test_a_mount_that_starts_after_the_restore_replaces_its_offline_cache(lossy,
 @pytest.mark.full
 @pytest.mark.parametrize("how", methods())
 def test_the_offline_cache_of_release_0_5_0_has_no_cluster_id(lossy, mount_on, prefix, tmp_path, virtual_clock):  # noqa: F811
-    """It is served, it reveals the restore by its newest key, and the release can still read the file that replaces it."""
+    """It is served, and it reveals the restore by its newest key."""
     keep = f"keep={tmp_path}/kept"
     release = shutil.copy(programs.peer("raftfs-f649e04"), tmp_path / "raftfs")
-
-    def mount_release():
-        return mounts.Mount(release, lossy.node.client_url, [f"prefix={prefix}", keep, PATIENT], clock=virtual_clock)
-
-    with mount_release() as mount:
+    with mounts.Mount(release, lossy.node.client_url, [f"prefix={prefix}", keep, PATIENT], clock=virtual_clock) as mount:
         last = lose_some_writes(lossy, mount)
     with contextlib.closing(boot_and_restore(lossy, mount_on, keep, last, b"backup")) as mount:
         wait_until("the mount has noticed", lambda: "mount.store_replaced" in mount.log())
         mount.wait_idle(ignore=SOON)
         assert_shows_backup(mount)
-    lossy.node.kill9()
-    with mount_release() as mount:
-        assert read(mount.at("f")) == b"backup"

@@ -28,8 +28,8 @@ from conftest import ETCD, PATIENT, read, refusal, wait_until, write
 LARGE = random.Random(1).randbytes(1_400_000)  # 12 s at 1 Mbit/s
 ONCE = 1.5 * len(LARGE)  # with headers and retransmissions
 INITIAL_WINDOW_SIZE, CONNECTION_WINDOW_BYTES = 4, 65535
-RELEASE = "8b91541"
-STORES = ["tls", *(pytest.param(name, marks=pytest.mark.full) for name in ("raftd", f"raftd-{RELEASE}", ETCD))]
+RELEASE = "e79a464"
+STORES = ["tls", *(pytest.param(name, marks=pytest.mark.full) for name in ("raftd", ETCD))]
 
 
 @pytest.fixture

@@ -11,12 +11,10 @@ import pwd
 import subprocess
 import sys
 
-import mounts
-import programs
 import pytest
 import servers
 from admin import Admin
-from conftest import PATIENT, WAIT_SECONDS, read, refusal, sh, wait_until, write
+from conftest import WAIT_SECONDS, read, refusal, sh, wait_until, write
 from gateway import Gateway
 
 HOST = os.uname().nodename
@@ -165,17 +163,12 @@ def test_an_inherited_lock_fences_a_process_that_has_another(ctl, mount, prefix)
 
 
 @pytest.mark.full
-def test_a_mount_of_0_2_0_shares_locks_and_is_fenced_through_its_session(ctl, store, mount, prefix):
-    with mounts.Mount(programs.peer("raftfs-7d33b9f"), store[0].client_url, [f"prefix={prefix}", PATIENT]) as old:
-        with locked(mount.at("shared"), fcntl.LOCK_SH):
-            assert sh(f"flock -n -s {old.at('shared')} true", check=False).returncode == 0
-            assert sh(f"flock -n -x {old.at('shared')} true", check=False).returncode == 1
-        with locked(old.at("one")), locked(old.at("two")):
-            assert sh(f"flock -n -s {mount.at('one')} true", check=False).returncode == 1
-            assert ctl.columns("state host pid", "locks", prefix + "one") == [("held", "127.0.0.1", None)]
-            assert "all 2 locks of its mount" in ctl.refusal("locks", "break", prefix + "one")
-            ctl("locks", "break", prefix + "one", "--force")
-            assert refusal(lambda: write(old.at("data"), b"old")) == errno.ENOLCK
+def test_on_etcd_one_of_several_locks_is_fenced_through_the_session(etcd_cluster, mount_on, prefix):
+    ctl, mount = Admin(etcd_cluster), mount_on(etcd_cluster[0])
+    with locked(mount.at("one")), locked(mount.at("two")):
+        assert "all 2 locks of its mount" in ctl.refusal("locks", "break", prefix + "one")
+        ctl("locks", "break", prefix + "one", "--force")
+        assert refusal(lambda: write(mount.at("data"), b"old")) == errno.ENOLCK
 
 
 @pytest.mark.full

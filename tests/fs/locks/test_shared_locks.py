@@ -198,29 +198,14 @@ def test_a_reader_cannot_touch_another_users_lock(users, holder, value):
         assert other.revoke(other.lease) == ""
 
 
-def check_locks_of_others(node, error):
-    with Client(node, "root") as root, Client(node, "carol") as carol:
+def test_the_locks_of_other_users_do_not_limit_a_reader(users):
+    with Client(users.node, "root") as root, Client(users.node, "carol") as carol:
         assert carol.put(carol.key()) == ""
         for first in range(0, SHARED_LOCKS_MAX, 128):
             assert root.put(*(root.key(number=n) for n in range(first, min(first + 128, SHARED_LOCKS_MAX - 1)))) == ""
         for attempt in (carol.put(carol.key(number=1)), carol.put(carol.key(), value=b"s0-" + b"0" * SHARED_LOCK_BYTES_MAX)):
-            assert attempt.endswith(error) if error else not attempt
+            assert not attempt
         assert carol.put(carol.key(), value=b"held s0-0") == ""
-
-
-def test_the_locks_of_other_users_do_not_limit_a_reader(users):
-    check_locks_of_others(users.node, None)
-
-
-@pytest.mark.full
-def test_cluster_version_5_has_one_limit_for_all_readers(raftd, tmp_path):
-    with servers.Node(programs.peer("raftd-d41f0b5"), tmp_path, flags=["--bcrypt-cost=4"]) as node:
-        servers.wait_version_raised([node])
-        node.stop()
-        node.program, node.flags = raftd, [*node.flags, "--hold-cluster-version"]
-        node.start()
-        add_readers(node)
-        check_locks_of_others(node, "limit reached")
 
 
 def check_denied(mount):
@@ -228,17 +213,6 @@ def check_denied(mount):
     assert refusal(lambda: locked(mount.at("limit"), fcntl.LOCK_SH)) == errno.EACCES
     assert "see LOCKS in raftfs(8)" in mount.log()
     mount.wait_idle()
-
-
-@pytest.mark.full
-def test_an_older_cluster_version_denies_a_readers_lock(raftd, tmp_path, mount_as):
-    with servers.Node(programs.peer("raftd-7d33b9f"), tmp_path, flags=["--bcrypt-cost=4"]) as node:
-        Users(node, programs.any_etcdctl()).ctl("role", "add", "waits-for-the-cluster-version")
-        node.stop()
-        node.program, node.flags = raftd, [*node.flags, "--hold-cluster-version"]
-        node.start()
-        add_readers(node)
-        check_denied(mount_as(node, "carol"))
 
 
 @pytest.mark.full

@@ -9,6 +9,7 @@ import time
 
 import bulk
 import kv
+import programs
 import pytest
 import servers
 import tiers
@@ -185,8 +186,9 @@ def test_killing_the_leader_loses_no_move(raftd, tmp_path, prefix, mount_on):
         kv.hashes(cluster, WAIT_SECONDS)
 
 
-def test_an_older_cluster_moves_only_what_fits_in_a_transaction(raftd, tmp_path, prefix, mount_on):
-    with servers.Cluster(raftd, 1, tmp_path, ["--hold-cluster-version"]) as (node,):
+def test_an_older_cluster_moves_only_what_fits_in_a_transaction(tmp_path, prefix, mount_on):
+    """Release 0.11.0 can stay at cluster version 0, which has no moves."""
+    with servers.Cluster(programs.peer("raftd-e79a464"), 1, tmp_path, ["--hold-cluster-version"]) as (node,):
         mount = mount_on(node)
         fill(node, prefix, "small", b"1", 20)
         fill(node, prefix, "large", b"2", 200)

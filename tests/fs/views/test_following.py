@@ -16,7 +16,7 @@ import pytest
 import raftctl
 import servers
 import tiers
-from conftest import Keys, read, sh, wait_until, write
+from conftest import ETCD, Keys, read, sh, wait_until, write
 from views.watch_files import is_quiet, opened, read_lines
 
 EVENTS = "%events"
@@ -348,7 +348,7 @@ def test_a_reader_that_has_missed_nothing_outlasts_a_compaction_and_a_restart(ra
 
 
 def test_a_reader_outlasts_a_compaction_that_ends_the_watch_on_attributes(tmp_path, mount_on, prefix):
-    with servers.Node(programs.peer("raftd-8b91541"), tmp_path) as node:  # like etcd, it reports no progress at a compaction
+    with servers.Node(programs.peer(ETCD), tmp_path) as node:  # it reports no progress at a compaction
         check_compaction_and_restart(node, mount_on(node), prefix, is_last_write_elsewhere=False)
 
 

@@ -260,11 +260,11 @@ def password_of(user):
 def mount_as(raftfs, tmp_path):
     with contextlib.ExitStack() as stack:
 
-        def mount(users, user, program=raftfs):
+        def mount(users, user):
             directory = tmp_path / user
             directory.mkdir(exist_ok=True)
             options = [PATIENT, "allow_other", f"user={user}", f"credentials={secret(directory, password_of(user))}"]
-            return stack.enter_context(mounts.Mount(program, users.node.client_url, options))
+            return stack.enter_context(mounts.Mount(raftfs, users.node.client_url, options))
 
         yield mount
 
@@ -355,27 +355,3 @@ def test_an_ordinary_lease_has_no_owner(users):
     assert not accepts(users, "reader", timers.LEASE + "Revoke", h2c.field(1, 0xDD))
     assert accepts(users, "bob", kv.PUT, kv.put_message(b"/app/ordinary", b"w") + h2c.field(3, 0xDD))
     assert accepts(users, "bob", timers.LEASE + "Revoke", h2c.field(1, 0xDD))
-
-
-# ---- release 0.2.0 ----
-
-
-@pytest.mark.full
-def test_a_lease_of_a_released_mount_belongs_to_its_store_user(users, mount_as):
-    if users.is_etcd:
-        pytest.skip("etcd records no authors")
-    released, alice, bob = mount_as(users, "alice", programs.peer("raftfs-7d33b9f")), mount_as(users, "alice"), mount_as(users, "bob")
-    os.mkdir(released.at(".leases", "old"))
-    os.mkdir(alice.at(".leases", "new"))
-    assert is_denied(ROOT, bob, ": < .leases/old/hold") and is_denied(OTHER, alice, "rmdir .leases/old")
-    os.rmdir(alice.at(".leases", "old"))
-    os.rmdir(released.at(".leases", "new"))
-
-
-@pytest.mark.full
-def test_a_released_raftd_accepts_no_owner_record_from_a_limited_user(mount_as, tmp_path):
-    with store_with_users(programs.peer("raftd-7d33b9f"), tmp_path) as users:
-        alice, bob = mount_as(users, "alice"), mount_as(users, "bob")
-        sh("mkdir .leases/x .leases/00000000000000ee; echo v > .leases/x/keys/app/me", cwd=alice.path)
-        assert is_denied(SERVICE, alice, "mkdir .leases/y") and is_denied(ROOT, bob, "rmdir .leases/x")
-        sh("rmdir .leases/x .leases/00000000000000ee", cwd=alice.path)
