@@ -118,7 +118,6 @@ enum status state_decode(struct state *s, struct slice metadata)
     tokens_drop_all(s->tokens); /* the skipped entries may have revoked some of them */
     members_fini(&s->members);
     s->members = TAKE(members);
-    mvcc_raise_format(s->store, level_store_format(s->members.level));
     s->cluster_changed = true;
     mvcc_set_compacted(s->store, PLANTED(compaction_forgotten) ? -1 : s->members.compacted - 1);
     return ST_OK;

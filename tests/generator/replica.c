@@ -14,12 +14,7 @@
 static struct mvcc_options next_store(struct replica *r, char path[PATH_BYTES])
 {
     snprintf(path, PATH_BYTES, "%s/replica.%u", r->parent, r->generation++);
-    return (struct mvcc_options){.dir = path,
-                                 .memtable_bytes = UINT32_MAX,
-                                 .seal_entries = UINT64_MAX,
-                                 .cache_bits = 4,
-                                 .format = level_store_format(r->state.members.level),
-                                 .no_sync = true};
+    return (struct mvcc_options){.dir = path, .memtable_bytes = UINT32_MAX, .seal_entries = UINT64_MAX, .cache_bits = 4, .no_sync = true};
 }
 
 void replica_open(struct replica *r, const char *parent, size_t record_bytes_max, unsigned slice_keys)

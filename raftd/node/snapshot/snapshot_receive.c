@@ -85,7 +85,6 @@ struct snapshot_job {
     bool is_anew;                       /* what was there is not trusted, and went */
     mvcc_rev revision;                  /* what the partial store holds */
     bool remove;                        /* the partial store, too */
-    enum mvcc_format format;            /* what is written: our directory is closed to programs that cannot read that */
     uint64_t index_bytes_max;           /* of the new store, which is opened while the old one is in use; 0: no limit */
     struct mvcc *old;                   /* a store that was replaced, at old_path, and its leases */
     struct leases old_leases;
@@ -128,7 +127,6 @@ static struct snapshot_job *job_new(struct node *n, struct snapshot_receiver *r,
     j->job = (struct node_job){.run_fn = run_fn, .done_fn = done_fn, .free_fn = job_free};
     j->partial = n->snapshots->partial;
     j->receiver = r;
-    j->format = level_store_format(n->level_min);
     j->index_bytes_max = node_is_undersized(n) ? n->memory.keys_bytes : 0;
     if (r)
         r->jobs++;
@@ -156,7 +154,6 @@ static void run_look(struct node_job *job)
     struct snapshot_job *j = (struct snapshot_job *)job;
     struct snapshot_partial *p = j->partial;
 
-    p->options.format = j->format;
     j->status = p->import ? ST_OK : mvcc_import_open(&p->options, &p->import, &j->error);
     if (j->status == ST_OK)
         j->revision = mvcc_import_rewind(p->import);

@@ -94,8 +94,6 @@ enum status cluster_apply_version(struct state *s, const struct kv_header *h, co
     if (!version_may_rise(m, r))
         return ST_CONF_PENDING;
     m->level = r->level;
-    if (s->store)
-        mvcc_raise_format(s->store, level_store_format(m->level));
     m->level_opposed = 0;
     m->hold = (struct level_hold){0};
     for (unsigned i = 0; i < m->count; i++)

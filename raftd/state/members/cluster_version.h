@@ -51,14 +51,6 @@
 /* Returns whether this program opens a data directory or a backup of that version. The simulator replaces it to pretend a later one. */
 bool version_is_supported(unsigned level);
 
-/* Returns the store format that every program of this cluster version can read. */
-static inline enum mvcc_format level_store_format(unsigned level)
-{
-    if (level >= LEVEL_0_3)
-        return MVCC_FORMAT_0_3;
-    return level >= LEVEL_0_2 ? MVCC_FORMAT_0_2 : MVCC_FORMAT_0_1;
-}
-
 /* Returns whether an operator holds the cluster version at its current value. */
 static inline bool version_is_held(const struct members *m)
 {

@@ -263,7 +263,6 @@ static void corrupt_base_is_detected_before_writing(void **state)
 
     (void)state;
     flush();
-    mvcc_raise_format(s, MVCC_FORMAT_0_3);
     assert_int_equal(run(patch_of(7, 7, 0, "x"), NULL), ST_OK);
     corrupt();
     first.key = bytes("b");
