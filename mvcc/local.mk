@@ -62,9 +62,9 @@ mvcc_fixture_sources = tests/unit/mvcc_fixture.c tests/unit/mvcc_fixture.h tests
 mvcc_sample_sources = tests/unit/mvcc_samples.c tests/unit/mvcc_samples.h tests/unit/old_segments.h $(mvcc_fixture_sources)
 check_PROGRAMS += test_mvcc test_mvcc_damage
 TESTS += test_mvcc test_mvcc_damage
-test_mvcc_SOURCES = tests/unit/test_mvcc.c $(mvcc_fixture_sources)
+test_mvcc_SOURCES = tests/unit/test_mvcc.c $(mvcc_sample_sources)
 test_mvcc_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
-test_mvcc_damage_SOURCES = tests/unit/test_mvcc_damage.c $(mvcc_fixture_sources)
+test_mvcc_damage_SOURCES = tests/unit/test_mvcc_damage.c $(mvcc_sample_sources)
 test_mvcc_damage_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_segment_files
@@ -109,7 +109,7 @@ test_span_index_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_compact
 TESTS += test_compact
-test_compact_SOURCES = tests/unit/mvcc/test_compact.c $(mvcc_fixture_sources)
+test_compact_SOURCES = tests/unit/mvcc/test_compact.c $(mvcc_sample_sources)
 test_compact_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_deleted_keys
@@ -139,7 +139,7 @@ test_packed_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_deltas
 TESTS += test_deltas
-test_deltas_SOURCES = tests/unit/mvcc/test_deltas.c $(mvcc_fixture_sources)
+test_deltas_SOURCES = tests/unit/mvcc/test_deltas.c $(mvcc_sample_sources)
 test_deltas_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_mvcc_transfer

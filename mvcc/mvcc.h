@@ -72,12 +72,6 @@ bool mvcc_span_is_empty(const struct mvcc_span *span);
 
 /* ---- opening --------------------------------------------------------------------------------------- */
 
-/*
- * What a store may write: the oldest release that must be able to read it. Before MVCC_FORMAT_0_3 it writes segments of formats 1 and 2,
- * in which a delta builds only on a record of the same segment. From then on it writes format 4 and rewrites older segments.
- */
-enum mvcc_format { MVCC_FORMAT_0_1, MVCC_FORMAT_0_2, MVCC_FORMAT_0_3 };
-
 struct mvcc_options {
     const char *dir;       /* made with mode 0700 if missing; segments and nothing else */
     uint64_t memtable_bytes; /* seal when the memtable holds so many; MEMTABLE_BYTES */
@@ -86,7 +80,6 @@ struct mvcc_options {
     uint64_t index_bytes_max; /* mvcc_open fails with ST_OVER_MEMORY if the index needs more; 0: no limit */
     uint64_t step_bytes;     /* a value in parts: reading one more costs as much as so many bytes; 0: PATCH_STEP_BYTES */
     unsigned cache_bits;     /* the caches of keys and of their times have 2^cache_bits slots; 0: the default */
-    enum mvcc_format format; /* see mvcc_raise_format */
     bool no_sync;          /* tests only: sealed files are not synced */
     bool only_looks;       /* opening changes nothing on the disk, and nothing may be flushed: for reading a stopped member's files */
     /* How much of the store opening has read: told after each segment; may be NULL. */
@@ -108,8 +101,6 @@ enum status mvcc_open_without_index(const struct mvcc_options *options, struct m
 enum status mvcc_load_index(struct mvcc *s, const struct mvcc_options *options, struct error *ret_error) MUST_CHECK;
 /* Frees the index of a store that is about to be closed. Its keys must not be read or written afterwards. */
 void mvcc_drop_index(struct mvcc *s);
-/* Allows the store to write this format from now on. An older format than the current one changes nothing. */
-void mvcc_raise_format(struct mvcc *s, enum mvcc_format format);
 void mvcc_close(struct mvcc *s); /* NULL is fine; unsealed records are the log's to bring back */
 
 /* The owner's small state as of the newest segment, and where the log goes on. Zeros and empty for a new store. */
@@ -290,7 +281,6 @@ void mvcc_unstage(struct mvcc *s);
 bool mvcc_make(struct mvcc *s, unsigned *keys_left);
 void mvcc_rest(struct mvcc *s);
 void mvcc_resume(struct mvcc *s);
-bool mvcc_rests(const struct mvcc *s);
 
 /* The part of the newest revision that is in memory only because it could not be spilled (mvcc_options.spill_bytes). */
 struct mvcc_spill_backlog {

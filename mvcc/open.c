@@ -176,8 +176,6 @@ static void find_checkpoint(struct mvcc *s)
         const struct segment_meta *m = segment_meta(s->segments.list[i]);
         if (m->base > s->base)
             s->base = m->base;
-        if (m->format == SEGMENT_FORMAT_CHUNKED)
-            mvcc_raise_format(s, MVCC_FORMAT_0_3);
         if (m->sequence > s->sequence)
             s->sequence = m->sequence;
         if (!s->checkpoint || m->applied_index >= segment_meta(s->checkpoint)->applied_index)
@@ -215,7 +213,6 @@ static enum status open_files(const struct mvcc_options *options, struct mvcc **
     s->spill_bytes = options->only_looks ? 0 : options->spill_bytes;
     s->entries_limit = options->seal_entries;
     s->step_bytes = options->step_bytes ? options->step_bytes : PATCH_STEP_BYTES;
-    s->format = options->format;
     segment_set_init(&s->segments);
     s->no_sync = options->no_sync;
     s->only_looks = options->only_looks;

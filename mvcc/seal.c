@@ -13,7 +13,6 @@
 
 struct mvcc_seal {
     char dir[4096];
-    enum mvcc_format format;
     bool no_sync;
     struct memtable *frozen;
     struct segment_meta meta;
@@ -61,7 +60,6 @@ struct mvcc_seal *mvcc_seal_begin(struct mvcc *s, struct slice state)
         return NULL;
     seal = mem_zero(sizeof *seal);
     snprintf(seal->dir, sizeof seal->dir, "%s", s->dir);
-    seal->format = s->format;
     seal->no_sync = s->no_sync;
     seal->previous = s->checkpoint ? segment_meta(s->checkpoint)->sequence : 0;
     s->seal = seal;
@@ -128,35 +126,23 @@ static enum status write_pieces(const struct mvcc_seal *seal, struct error *ret_
     return st;
 }
 
-static enum status find_frozen(void *memtable, struct mvcc_position at, const uint8_t **ret_record)
-{
-    *ret_record = memtable_get(memtable, at.main, at.sub);
-    return *ret_record ? ST_OK : ST_NOT_FOUND;
-}
-
 static enum status write_records(struct mvcc_seal *seal, struct error *ret_error)
 {
-    struct buf whole = {0};
-    enum status st = ST_OK;
     size_t count = memtable_count(seal->frozen), bytes = 0;
-    struct segment_writer *w = segment_writer_new(seal->dir, seal->meta.sequence, count, memtable_bytes(seal->frozen),
-                                                  segment_format(seal->format, seal->meta.base), seal->no_sync);
+    struct segment_writer *w = segment_writer_new(seal->dir, seal->meta.sequence, count, memtable_bytes(seal->frozen), seal->no_sync);
 
     seal->meta.record_count = 0;
     dead_set_fini(&seal->sieve.kept); /* of an attempt that found no space */
-    for (size_t i = 0; st == ST_OK && i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         uint8_t *record = memtable_record(seal->frozen, i);
         if (!record_filter_keeps(&seal->sieve, record))
             continue;
-        st = record_filter_materialize(&seal->sieve, &record, find_frozen, seal->frozen, &whole);
         seal->meta.record_count++;
         bytes += record_len(record);
-        if (st == ST_OK && (!PLANTED(seal_drops_last) || i + 1 < count))
+        if (!PLANTED(seal_drops_last) || i + 1 < count)
             segment_writer_add(w, record);
         rest(seal, &bytes);
     }
-    buf_fini(&whole);
-    INVARIANT(st == ST_OK); /* it was made in this very memory */
     return segment_writer_end(w, &seal->meta, buf_slice(&seal->state), &seal->segment, ret_error);
 }
 

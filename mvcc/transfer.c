@@ -141,7 +141,6 @@ void mvcc_read_ahead(const char *path, bool from_disk)
 struct mvcc_import {
     char dir[4096];
     uint64_t memtable_limit, segment_limit; /* the next segment is written at the lower one */
-    enum mvcc_format format;
     bool no_sync, only_looks;
     uint64_t spill_bytes;
     struct memtable *memtable; /* of the next segment */
@@ -263,7 +262,6 @@ enum status mvcc_import_open(const struct mvcc_options *options, struct mvcc_imp
     m->memtable_limit = options->memtable_bytes;
     m->spill_bytes = options->spill_bytes;
     m->segment_limit = options->memtable_bytes / FIRST_SEGMENT_SHARE;
-    m->format = options->format;
     m->no_sync = options->no_sync;
     m->only_looks = options->only_looks;
     m->sequence = 1;
@@ -363,8 +361,7 @@ static enum status write_segment(struct mvcc_import *m, const struct mvcc_import
 
     if (!memtable_is_intact(m->memtable))
         return error_set(ret_error, ST_IO, MEMTABLE_NOT_INTACT, m->dir);
-    w = segment_writer_new(m->dir, m->sequence, meta.record_count, memtable_bytes(m->memtable), segment_format(m->format, meta.base),
-                           m->no_sync);
+    w = segment_writer_new(m->dir, m->sequence, meta.record_count, memtable_bytes(m->memtable), m->no_sync);
     for (size_t i = 0; i < meta.record_count; i++)
         segment_writer_add(w, memtable_record(m->memtable, i));
     st = segment_writer_end(w, &meta, end->state, &segment, ret_error);
@@ -475,7 +472,7 @@ static bool leads_to(struct mvcc_import *m, struct mvcc_position from, struct mv
     return !position_is_before(from, to);
 }
 
-/* One with RECORD_CHANGE as a program would have it that does not know that: the whole value, or of a shortcut the change alone. */
+/* Turns a shortcut into the plain delta that it has as its change. */
 static const uint8_t *make_plain(struct mvcc_import *m, const uint8_t *record)
 {
     struct mvcc_kv kv;
@@ -484,8 +481,7 @@ static const uint8_t *make_plain(struct mvcc_import *m, const uint8_t *record)
     int64_t sub;
 
     record_decode(record, &kv, &sub, &flags);
-    if (flags & RECORD_PATCH)
-        kv.value = record_change(record);
+    kv.value = record_change(record);
     buf_clear(&m->plain);
     plain = buf_reserve(&m->plain, record_bytes(&kv));
     record_encode(plain, &kv, sub, flags & ~(uint32_t)RECORD_CHANGE);
@@ -502,20 +498,14 @@ static enum status complete(struct mvcc_import *m, const uint8_t **record)
         return ST_OK;
     if (!delta_get_change(*record, &change))
         return ST_CORRUPT;
-    if (!record_is_delta(*record)) {
-        *record = m->format >= MVCC_FORMAT_0_3 ? *record : make_plain(m, *record);
+    if (!record_is_delta(*record))
         return ST_OK;
-    }
     st = delta_decode(*record, &p) ? check_follows(m, *record, &change) : ST_CORRUPT;
-    if (st != ST_OK)
+    if (st != ST_OK || !record_has_change(*record))
         return st;
-    if (record_has_change(*record)) {
-        if (m->format >= MVCC_FORMAT_0_3 && leads_to(m, change.before, p.before))
-            return check_follows(m, *record, &p);
-        *record = make_plain(m, *record);
-    } else if (m->format >= MVCC_FORMAT_0_3 || p.before.main >= memtable_first_main(m->memtable)) {
-        return ST_OK;
-    }
+    if (leads_to(m, change.before, p.before))
+        return check_follows(m, *record, &p);
+    *record = make_plain(m, *record);
     st = delta_materialize(*record, find_earlier, m, &m->whole);
     *record = m->whole.data + m->whole.start;
     return st;

@@ -141,12 +141,11 @@ static enum status finish(const struct restore_options *options, struct mvcc_imp
 
 DEFINE_POINTER_CLEANUP(struct mvcc_import *, mvcc_import_free)
 
-/* `level` is the backup's cluster version, found by backup_verify. The identity file will lock out older programs. */
+/* `level` is the backup's cluster version, found by backup_verify. */
 static enum status import_store(struct backup_file *f, const struct restore_options *options, const char *store, unsigned level,
                                 struct error *ret_error)
 {
-    struct mvcc_options import_options = {
-        .dir = store, .memtable_bytes = SEGMENT_BYTES, .spill_bytes = SEGMENT_BYTES, .format = level_store_format(level)};
+    struct mvcc_options import_options = {.dir = store, .memtable_bytes = SEGMENT_BYTES, .spill_bytes = SEGMENT_BYTES};
     CLEANUP(backup_info_fini) struct backup_info c = {0};
     CLEANUP(mvcc_import_free_cleanup) struct mvcc_import *import = NULL;
 

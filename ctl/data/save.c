@@ -191,8 +191,8 @@ static bool digest_matches(struct download *s)
 }
 
 /*
- * etcd, and raftd before 0.6.0, send whatever they have. After a linearizable read, that includes every acknowledged write. The read also
- * moves the client on from a member that serves no calls. Fails only if no member is reachable.
+ * etcd sends whatever it has. After a linearizable read, that includes every acknowledged write. The read also moves the client on from a
+ * member that serves no calls. Fails only if no member is reachable.
  */
 static enum status confirm_member(struct download *s, struct error *ret_error)
 {

@@ -6,7 +6,6 @@
 #ifndef MVCC_GC_GC_H
 #define MVCC_GC_GC_H
 
-#include "mvcc/record/delta.h"
 #include "mvcc/segment/segment.h"
 
 /* Marks a record dead. */
@@ -31,12 +30,6 @@ struct record_filter {
 void record_filter_init(struct record_filter *x, const struct mvcc *s, size_t at, struct dead_set *dead);
 /* Returns whether to write the record. Any thread, one at a time. */
 bool record_filter_keeps(struct record_filter *x, const uint8_t *record);
-/*
- * Replaces a delta whose base is dead by the whole value, which it builds in `out`. find_fn looks in the same memtable or segment. Only
- * deltas that were written for formats 1 and 2 need this: delta_chains.h keeps the bases of all others alive.
- */
-enum status record_filter_materialize(const struct record_filter *x, uint8_t **record, delta_find_fn find_fn, void *arg,
-                                      struct buf *out) MUST_CHECK;
 /* Records the kept tombstones as the new segment's garbage. */
 void record_filter_finish(struct record_filter *x, struct segment *seg);
 void record_filter_fini(struct record_filter *x);

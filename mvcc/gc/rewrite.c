@@ -15,6 +15,7 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "mvcc/store/internal.h"
+#include "mvcc/record/delta.h"
 #include "mvcc/record/record.h"
 
 #define FREE_SPACE_DIVISOR 2 /* a merged segment may take half of the free space */
@@ -22,7 +23,6 @@
 
 struct mvcc_rewrite {
     char dir[4096];
-    enum mvcc_format format;
     bool no_sync;
     struct segment **from; /* owned by the store until is_replaced */
     size_t count;
@@ -86,18 +86,6 @@ bool record_filter_keeps(struct record_filter *x, const uint8_t *record)
     return false;
 }
 
-enum status record_filter_materialize(const struct record_filter *x, uint8_t **record, delta_find_fn find_fn, void *arg, struct buf *out)
-{
-    struct delta p;
-    bool loses_base = x->dead.count && delta_decode(*record, &p) && dead_set_has(&x->dead, p.before.main, p.before.sub);
-
-    if (!loses_base || PLANTED(patched_without_base))
-        return ST_OK;
-    RETURN_IF_ERROR(delta_materialize(*record, find_fn, arg, out));
-    *record = out->data + out->start;
-    return ST_OK;
-}
-
 void record_filter_finish(struct record_filter *x, struct segment *seg)
 {
     struct segment_garbage *w = segment_get_garbage(seg);
@@ -142,12 +130,9 @@ uint64_t mvcc_dead_bytes(const struct mvcc *s)
     return bytes;
 }
 
-/* Formats 1 and 2 cannot record delta chains. A packed segment that may be part of one stays until format 4 is allowed. */
-static bool must_stay(const struct mvcc *s, size_t at)
+static bool is_checkpoint(const struct mvcc *s, size_t at)
 {
-    if (s->segments.list[at] == s->checkpoint)
-        return true;
-    return !store_chains_deltas(s) && segment_get_garbage(s->segments.list[at])->has_deltas && mvcc_has_parts(s);
+    return s->segments.list[at] == s->checkpoint;
 }
 
 /* Returns how many dead records a rewrite would drop, which excludes tombstones that must still be kept. */
@@ -182,7 +167,7 @@ uint64_t mvcc_reclaimable_bytes(const struct mvcc *s)
     uint64_t bytes = 0;
 
     for (size_t i = 0; i < s->segments.count; i++)
-        if (!must_stay(s, i) && is_mostly_dead(s, i))
+        if (!is_checkpoint(s, i) && is_mostly_dead(s, i))
             bytes += dead_bytes(s->segments.list[i]);
     return bytes;
 }
@@ -197,7 +182,7 @@ static size_t run_length(const struct mvcc *s, size_t at, bool dead_only)
     uint64_t bytes_max = MIN(s->gc.room_bytes / FREE_SPACE_DIVISOR, REWRITE_BYTES_MAX);
     size_t i = at;
 
-    for (; i < s->segments.count && !must_stay(s, i); i++) {
+    for (; i < s->segments.count && !is_checkpoint(s, i); i++) {
         bytes += alive_bytes(s->segments.list[i]);
         files += segment_file_size(s->segments.list[i]);
         if (bytes > s->gc.room_bytes)
@@ -222,7 +207,7 @@ static bool find_blocker(const struct mvcc *s, size_t *ret_at)
         records += segment_meta(s->segments.list[i])->record_count;
     }
     for (*ret_at = 0; kept > records / 4 && *ret_at < s->segments.count; ++*ret_at)
-        if (!must_stay(s, *ret_at) && !segment_get_garbage(s->segments.list[*ret_at])->is_stuck && removable_records(s, *ret_at))
+        if (!is_checkpoint(s, *ret_at) && !segment_get_garbage(s->segments.list[*ret_at])->is_stuck && removable_records(s, *ret_at))
             return true;
     return false;
 }
@@ -230,7 +215,7 @@ static bool find_blocker(const struct mvcc *s, size_t *ret_at)
 /* Chooses the first run of segments that starts with one of an older format. */
 static size_t choose_outdated(const struct mvcc *s, size_t *ret_at)
 {
-    for (*ret_at = 0; s->format >= MVCC_FORMAT_0_3 && *ret_at < s->segments.count; ++*ret_at) {
+    for (*ret_at = 0; *ret_at < s->segments.count; ++*ret_at) {
         bool is_outdated = segment_meta(s->segments.list[*ret_at])->format != SEGMENT_FORMAT_CHUNKED;
         size_t count = is_outdated ? run_length(s, *ret_at, false) : 0;
 
@@ -321,7 +306,6 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
         return NULL;
     r = mem_zero(sizeof *r);
     snprintf(r->dir, sizeof r->dir, "%s", s->dir);
-    r->format = s->format;
     r->no_sync = s->no_sync;
     r->batch_bytes = s->memtable_limit;
     r->count = count;
@@ -372,12 +356,29 @@ static enum status find_in_segment(void *arg, struct mvcc_position at, const uin
     return ST_OK;
 }
 
+static bool loses_base(const struct mvcc_rewrite *r, const uint8_t *record)
+{
+    struct delta p;
+
+    if (!r->filter.dead.count || !delta_decode(record, &p))
+        return false;
+    return dead_set_has(&r->filter.dead, p.before.main, p.before.sub) && !PLANTED(patched_without_base);
+}
+
+/*
+ * Writes the whole value in place of a delta whose base is dead. Only a delta that was written in format 1 or 2 can lose its base, which is
+ * in the same segment. delta_chains.h keeps the bases of all others alive.
+ */
 static enum status write_record(struct mvcc_rewrite *r, struct segment *from, uint8_t *record)
 {
     struct base_lookup f = {.from = from};
     CLEANUP(buf_fini) struct buf whole = {0};
-    enum status st = record_filter_materialize(&r->filter, &record, find_in_segment, &f, &whole);
+    enum status st = ST_OK;
 
+    if (loses_base(r, record)) {
+        st = delta_materialize(record, find_in_segment, &f, &whole);
+        record = st == ST_OK ? whole.data + whole.start : NULL;
+    }
     if (st == ST_OK) {
         segment_writer_add(r->writer, record);
         r->meta.record_count++;
@@ -436,8 +437,7 @@ static void begin_writing(struct mvcc_rewrite *r)
     for (size_t i = 0; i < r->count; i++)
         records += segment_meta(r->from[i])->record_count;
     records -= r->filter.dead.count < records ? r->filter.dead.count : records;
-    r->writer =
-        segment_writer_new(r->dir, r->meta.sequence, records, r->expected_bytes, segment_format(r->format, r->meta.base), r->no_sync);
+    r->writer = segment_writer_new(r->dir, r->meta.sequence, records, r->expected_bytes, r->no_sync);
 }
 
 static void cancel_writing(struct mvcc_rewrite *r)

@@ -11,14 +11,14 @@
  * The cost counts all records from the last whole value up to this one. It is limited to the length of the value, so a read costs at
  * most twice as much as reading a whole value.
  *
- * Before MVCC_FORMAT_0_3, a delta and its base are in the same memtable and thus the same segment. A writer that drops the base stores
- * the whole value, and so does a change that would cost too much. From MVCC_FORMAT_0_3 on, and in segments of format 3:
- *
  * - The base may be in any segment. delta_chains.h keeps it alive.
  * - A change that would cost too much becomes a shortcut: a delta against an earlier record of the chain. The whole value is stored
  *   once the deltas take as much space as the value.
  * - A shortcut or such a whole value is followed by the change itself, in the form above, and its length (4). Watches need it
  *   (RECORD_CHANGE).
+ *
+ * Segments of formats 1 and 2 have no shortcuts, and there a delta and its base are in the same segment. A rewrite that drops such a base
+ * stores the whole value.
  */
 #ifndef MVCC_RECORD_DELTA_H
 #define MVCC_RECORD_DELTA_H

@@ -122,7 +122,7 @@ static int write_mapped(void (*write_fn)(void *arg), struct mapped_write m)
 static int reopen(struct dbfile_writer *w)
 {
     close_tdb(w->tdb);
-    w->tdb = open_tdb(w->path, 0, w->legacy_hash, O_RDWR);
+    w->tdb = open_tdb(w->path, 0, false, O_RDWR);
     return w->tdb ? 0 : write_error();
 }
 
@@ -130,17 +130,17 @@ static int reopen(struct dbfile_writer *w)
  * The file is mapped, because libtdb otherwise makes dozens of system calls per record. It starts as a sparse file of the expected size,
  * which tdb_wipe_all turns into free space. So the space that stays unused is never allocated on the disk.
  */
-int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size, uint64_t bytes, bool legacy_hash, bool no_sync)
+int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size, uint64_t bytes, bool no_sync)
 {
     int error;
 
     hash_size = MIN(MAX(hash_size, HASH_SIZE_MIN), HASH_SIZE_MAX);
     bytes = MIN(bytes, PRESIZE_BYTES_MAX);
     unlink(path);
-    *w = (struct dbfile_writer){.legacy_hash = legacy_hash, .no_sync = no_sync};
+    *w = (struct dbfile_writer){.no_sync = no_sync};
     if (snprintf(w->path, sizeof w->path, "%s", path) >= (int)sizeof w->path)
         return ENAMETOOLONG;
-    w->tdb = open_tdb(path, (unsigned)hash_size | 1, legacy_hash, O_RDWR | O_CREAT | O_EXCL);
+    w->tdb = open_tdb(path, (unsigned)hash_size | 1, false, O_RDWR | O_CREAT | O_EXCL);
     if (!w->tdb)
         return write_error();
     w->used_bytes = tdb_map_size(w->tdb);

@@ -25,11 +25,11 @@ struct dbfile_writer {
     uint64_t used_bytes; /* an estimate of the file space in use, which does not depend on the file system */
     uint64_t grown_from; /* the size before TDB last enlarged the file, or 0 */
     size_t unsynced_bytes;
-    bool legacy_hash, no_sync;
+    bool no_sync;
 };
 
-/* Creates a file for about `bytes` of records, replacing any old one. legacy_hash selects the hash function of segment formats 1 to 3. */
-int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size, uint64_t bytes, bool legacy_hash, bool no_sync);
+/* Creates a file for about `bytes` of records, replacing any old one. */
+int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size, uint64_t bytes, bool no_sync);
 /*
  * Stores a new key. Syncs after every SEGMENT_SYNC_BYTES, so that a sync of the log never waits for a large write. The caller must keep
  * used_bytes well below 4 GiB, because a full file fails like a full disk.

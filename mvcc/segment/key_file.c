@@ -1,86 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A key file is built in memory, and is written and read as a whole. */
+/* Reads a key file as a whole, and validates it before it reports any key. */
 #include "mvcc/segment/key_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
-#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/crc32c.h"
-#include "common/file.h"
-#include "common/limits.h"
 
 #define MAGIC_1 "RFTKEYS1" /* without create revision and number */
 #define MAGIC_2 "RFTKEYS2"
 #define MAGIC_BYTES 8
 #define HEADER_BYTES 32
-#define ROW_BYTES 32
 #define TOMBSTONE (1u << 31)
-
-static uint8_t *append_space(struct buf *b, size_t len)
-{
-    uint8_t *space = buf_reserve(b, len);
-
-    buf_commit(b, len);
-    return space;
-}
-
-void key_file_add(struct key_file *s, const struct mvcc_kv *kv, int64_t sub, bool tombstone)
-{
-    uint8_t *p;
-
-    if (!s->count++)
-        memset(append_space(&s->bytes, HEADER_BYTES), 0, HEADER_BYTES);
-    p = append_space(&s->bytes, ROW_BYTES + kv->key.len);
-    p = put_le64(p, (uint64_t)kv->mod_rev);
-    p = put_le32(p, (uint32_t)sub | (tombstone ? TOMBSTONE : 0));
-    p = put_le32(p, (uint32_t)kv->key.len);
-    p = put_le64(put_le64(p, (uint64_t)kv->create_rev), (uint64_t)kv->version);
-    put_bytes(p, kv->key.data, kv->key.len);
-}
-
-void key_file_fini(struct key_file *s)
-{
-    buf_fini(&s->bytes);
-}
-
-static bool write_synced(int fd, const uint8_t *bytes, size_t len, bool no_sync)
-{
-    bool ok = true;
-
-    for (size_t at = 0, part; ok && at < len; at += part) {
-        part = MIN(len - at, SEGMENT_SYNC_BYTES);
-        ok = file_write_all(fd, bytes + at, part) && (no_sync || fsync(fd) == 0);
-    }
-    return ok;
-}
-
-bool key_file_write(struct key_file *s, const char *path, uint64_t sequence, bool no_sync)
-{
-    uint8_t *head = s->count ? s->bytes.data + s->bytes.start : memset(append_space(&s->bytes, HEADER_BYTES), 0, HEADER_BYTES);
-    size_t len = buf_len(&s->bytes);
-    int fd, error;
-    bool ok;
-
-    put_bytes(head, MAGIC_2, MAGIC_BYTES);
-    put_le64(put_le64(head + 16, sequence), s->count);
-    put_le32(head + 8, crc32c(0, head + 12, len - 12));
-    fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-    ok = fd >= 0 && write_synced(fd, head, len, no_sync);
-    error = errno;
-    if (fd >= 0 && close(fd) < 0 && ok) {
-        error = errno;
-        ok = false;
-    }
-    key_file_fini(s);
-    errno = error;
-    return ok;
-}
 
 static bool read_file(const char *path, struct buf *out)
 {

@@ -3,19 +3,7 @@
 #ifndef MVCC_SEGMENT_KEY_FILE_H
 #define MVCC_SEGMENT_KEY_FILE_H
 
-#include "common/buf.h"
 #include "mvcc/segment/segment.h"
-
-/* Builds a key file: start with a zeroed struct, add each record, then write it. */
-struct key_file {
-    struct buf bytes;
-    uint64_t count;
-};
-
-void key_file_add(struct key_file *s, const struct mvcc_kv *kv, int64_t sub, bool tombstone);
-/* Returns false and sets errno on failure. Frees the memory in any case. */
-bool key_file_write(struct key_file *s, const char *path, uint64_t sequence, bool no_sync);
-void key_file_fini(struct key_file *s);
 
 /*
  * Calls key_fn for each key. Returns false, without any call, if the file is missing, corrupt or belongs to another segment, or if

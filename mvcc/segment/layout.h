@@ -23,7 +23,7 @@
 
 /* Formats 1 and 2 */
 #define SEGMENT_KEY_BYTES 16                           /* key of a record: main, sub */
-#define SEGMENT_HEAD_KEY_BYTES (SEGMENT_KEY_BYTES + 1) /* key of a record's head; release 0.1.0 ignores heads */
+#define SEGMENT_HEAD_KEY_BYTES (SEGMENT_KEY_BYTES + 1) /* key of a record's head; release 0.1.0 wrote no heads */
 #define SEGMENT_POSITIONS_KEY_BYTES 8                  /* key of a block of positions: its number */
 #define SEGMENT_LONG_RECORD_BYTES 4096                 /* a longer record also has its head stored separately */
 

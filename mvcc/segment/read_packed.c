@@ -250,7 +250,6 @@ static bool visit_keys(struct segment *s, segment_key_fn key_fn, void *arg, uint
         for (unsigned row = 0; row < packed_count(block); row++) {
             if (!packed_key(block, row, &k, &key))
                 return false;
-            s->waste.has_deltas |= k.patch_bytes > 0;
             key_fn(arg, &k);
             ++*ret_count;
         }

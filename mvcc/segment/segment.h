@@ -11,16 +11,11 @@
 #include "mvcc/segment/dead_set.h"
 #include "mvcc/record/memtable.h"
 
+/* Only format 4 is written. The others are read until a rewrite replaces them. */
 #define SEGMENT_FORMAT 1         /* holds every record of its revisions */
 #define SEGMENT_FORMAT_SPARSE 2  /* holds those that were needed when it was written */
-#define SEGMENT_FORMAT_PACKED 3  /* either, in blocks; only read, since release 0.2.0 needs file offsets in it */
+#define SEGMENT_FORMAT_PACKED 3  /* either, in blocks, with file offsets that are ignored */
 #define SEGMENT_FORMAT_CHUNKED 4 /* blocks without file offsets, and TDB's own hash function */
-
-/* Returns the format for a new segment. */
-static inline unsigned segment_format(enum mvcc_format format, mvcc_rev base)
-{
-    return format >= MVCC_FORMAT_0_3 ? SEGMENT_FORMAT_CHUNKED : base ? SEGMENT_FORMAT_SPARSE : SEGMENT_FORMAT;
-}
 
 /* Any thread may read; reads of one segment are serialized. Everything else belongs to the store's thread. */
 struct segment;
@@ -36,14 +31,10 @@ struct segment_meta {
     mvcc_rev base; /* records of it and before may be missing: nobody needs them; 0: none is */
 };
 
-/*
- * One in the making: records in order of (main, sub), then meta and state, synced, and both files made visible. Any thread, but all of a process
- * on one.
- */
+/* Writes a segment: records in order of (main, sub), then meta and state. All writers of a process must run on one thread. */
 struct segment_writer;
-/* records, bytes: about how many will come. format: what the meta says of a base holds in any but the first. */
-struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, uint64_t records, uint64_t bytes, unsigned format,
-                                          bool no_sync);
+/* records, bytes: about how many will come. */
+struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, uint64_t records, uint64_t bytes, bool no_sync);
 /* The record gets its checksum in place. What fails is told in the end. */
 void segment_writer_add(struct segment_writer *w, uint8_t *record);
 /* *ret_segment is open for reading. ST_NO_SPACE: nothing is left of it, and it may be tried again. Frees the writer. */
@@ -75,7 +66,6 @@ struct segment_garbage {
     uint64_t bytes;  /* so many (estimate.c); 0: by their number */
     uint64_t kept;   /* of them deletions that were written all the same (gc.h), */
     mvcc_rev clean;  /* since older segments held something of keys that were deleted later than this */
-    bool has_deltas; /* it was packed and held patched records when the store was opened */
     bool is_stuck;   /* a rewrite could not read a live record; it is tried again when another record has died */
     bool is_flawed;  /* it is corrupt in a way that has lost nothing, and that a rewrite repairs */
 };

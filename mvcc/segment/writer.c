@@ -15,12 +15,9 @@
 #include "mvcc/segment/block.h"
 #include "mvcc/record/record.h"
 #include "mvcc/segment/layout.h"
-#include "mvcc/segment/key_file.h"
 
-#define BLOCK_POSITIONS 1024
-#define RECORDS_PER_CHAIN 8u /* format 4: these two give about two hash chains per TDB record */
+#define RECORDS_PER_CHAIN 8u /* these two give about two hash chains per TDB record */
 #define BYTES_PER_CHAIN 4096u
-#define BYTES_PER_RECORD 64u       /* at most what formats 1 and 2 add to a record; a row of format 4 is smaller than its record */
 #define BLOCK_RUN_BYTES (2u << 20) /* of blocks that are stored together, so that startup finds them close to each other */
 #define MARGIN_DIVISOR 16u         /* for heads, parity and the headers of chunks */
 /* A TDB file ends at 4 GiB. The rest is for the last record, the meta record and TDB's own free space. */
@@ -31,7 +28,6 @@ static uint64_t file_bytes_max = SEGMENT_FILE_BYTES_MAX;
 struct segment_writer {
     char dir[4096];
     uint64_t sequence;
-    unsigned format;
     bool no_sync;
     uint64_t hash_size, expected_bytes;
     struct dbfile_writer file;
@@ -39,10 +35,7 @@ struct segment_writer {
     uint64_t overflow_bytes;
     struct buf heads; /* the first position of each block, encoded for the meta */
     int error;        /* the first, or 0 */
-    struct buf block; /* the current block: of positions, or of rows in format 4 */
-    /* formats 1 and 2 */
-    struct key_file keys;
-    /* format 4 */
+    struct buf block; /* scratch space for one block */
     struct packer packer;
     struct slice *blocks; /* finished blocks; empty for those that are only in the current file */
     size_t block_count, block_cap;
@@ -69,8 +62,7 @@ static void create_file(struct segment_writer *w)
     char tmp[MVCC_FILE_BYTES];
 
     segment_file(tmp, w->dir, w->sequence, ".tdb.tmp");
-    w->error = dbfile_create(&w->file, tmp, w->hash_size, MIN(left, file_bytes_max), w->format != SEGMENT_FORMAT_CHUNKED,
-                             w->no_sync || PLANTED(segment_not_synced));
+    w->error = dbfile_create(&w->file, tmp, w->hash_size, MIN(left, file_bytes_max), w->no_sync || PLANTED(segment_not_synced));
 }
 
 /* Returns a finished block, which is valid until w->block changes. It is empty after an error. */
@@ -107,18 +99,15 @@ static void overflow(struct segment_writer *w)
         create_file(w);
 }
 
-struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, uint64_t records, uint64_t bytes, unsigned format,
-                                          bool no_sync)
+struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, uint64_t records, uint64_t bytes, bool no_sync)
 {
     struct segment_writer *w = mem_zero(sizeof *w);
 
-    INVARIANT(format != SEGMENT_FORMAT_PACKED);
     snprintf(w->dir, sizeof w->dir, "%s", dir);
     w->sequence = sequence;
-    w->format = format;
     w->no_sync = no_sync;
-    w->hash_size = format == SEGMENT_FORMAT_CHUNKED ? records / RECORDS_PER_CHAIN + bytes / BYTES_PER_CHAIN : records;
-    w->expected_bytes = bytes + bytes / MARGIN_DIVISOR + (format == SEGMENT_FORMAT_CHUNKED ? 0 : records * BYTES_PER_RECORD);
+    w->hash_size = records / RECORDS_PER_CHAIN + bytes / BYTES_PER_CHAIN;
+    w->expected_bytes = bytes + bytes / MARGIN_DIVISOR;
     create_file(w);
     return w;
 }
@@ -130,63 +119,6 @@ static void store(struct segment_writer *w, struct slice key, struct slice value
     if (!w->error)
         w->error = dbfile_store(&w->file, key, value);
 }
-
-/* ---- formats 1 and 2 ---- */
-
-static void store_head(struct segment_writer *w, const uint8_t *record)
-{
-    uint8_t key[SEGMENT_HEAD_KEY_BYTES] = {0};
-    CLEANUP(buf_fini) struct buf head = {0};
-
-    memcpy(key, record + 16, SEGMENT_KEY_BYTES);
-    record_make_head(record, &head);
-    store(w, slice_of(key, sizeof key), buf_slice(&head));
-}
-
-static void add_position(struct buf *b, const uint8_t *record)
-{
-    buf_append(b, record + 16, SEGMENT_POSITION_BYTES); /* main and the low half of sub, both little-endian */
-}
-
-static void store_positions(struct segment_writer *w)
-{
-    uint8_t key[SEGMENT_POSITIONS_KEY_BYTES];
-    struct buf bytes = {0};
-
-    if (!buf_len(&w->block))
-        return;
-    put_le64(key, buf_len(&w->heads) / SEGMENT_POSITION_BYTES - 1);
-    put_le32(buf_reserve(&bytes, 4), crc32c(0, w->block.data, buf_len(&w->block)));
-    buf_commit(&bytes, 4);
-    buf_append_slice(&bytes, buf_slice(&w->block));
-    store(w, slice_of(key, sizeof key), buf_slice(&bytes));
-    buf_fini(&bytes);
-    buf_clear(&w->block);
-}
-
-static void add_single(struct segment_writer *w, const uint8_t *record, size_t len)
-{
-    uint8_t key[SEGMENT_KEY_BYTES];
-    struct mvcc_kv kv;
-    uint32_t flags;
-    int64_t sub;
-
-    segment_key(key, record_position(record));
-    store(w, slice_of(key, sizeof key), slice_of(record, len));
-    if (len > SEGMENT_LONG_RECORD_BYTES && 2 * record_stored_value(record).len > len)
-        store_head(w, record);
-    record_decode(record, &kv, &sub, &flags);
-    key_file_add(&w->keys, &kv, sub, flags & RECORD_TOMBSTONE);
-    if (w->format == SEGMENT_FORMAT)
-        return;
-    if (!buf_len(&w->block))
-        add_position(&w->heads, record);
-    add_position(&w->block, record);
-    if (buf_len(&w->block) == BLOCK_POSITIONS * SEGMENT_POSITION_BYTES)
-        store_positions(w);
-}
-
-/* ---- format 4 ---- */
 
 static void store_run(struct segment_writer *w)
 {
@@ -227,15 +159,6 @@ static void end_block(struct segment_writer *w)
         store_run(w);
 }
 
-static void add_packed(struct segment_writer *w, const uint8_t *record)
-{
-    if (!w->packer.count)
-        add_position(&w->heads, record);
-    packer_add(&w->packer, record);
-    if (packer_is_full(&w->packer))
-        end_block(w);
-}
-
 /* The groups depend on the number of blocks, so the blocks are read back. Keeping them would take as much memory as all their keys. */
 static void store_parity(struct segment_writer *w)
 {
@@ -251,19 +174,16 @@ static void store_parity(struct segment_writer *w)
     }
 }
 
-/* ---- all formats ---- */
-
 void segment_writer_add(struct segment_writer *w, uint8_t *record)
 {
-    size_t len = record_len(record);
-
     if (w->error)
         return;
-    record_seal(record, len);
-    if (w->format == SEGMENT_FORMAT_CHUNKED)
-        add_packed(w, record);
-    else
-        add_single(w, record, len);
+    record_seal(record, record_len(record));
+    if (!w->packer.count)
+        buf_append(&w->heads, record + 16, SEGMENT_POSITION_BYTES); /* main and the low half of sub, both little-endian */
+    packer_add(&w->packer, record);
+    if (packer_is_full(&w->packer))
+        end_block(w);
 }
 
 static void store_meta(struct segment_writer *w, const struct segment_meta *m, struct slice state)
@@ -272,16 +192,14 @@ static void store_meta(struct segment_writer *w, const struct segment_meta *m, s
     CLEANUP(buf_fini) struct buf b = {0};
     uint8_t *p = buf_reserve(&b, SEGMENT_META_BYTES + SEGMENT_PLACES_BYTES + sizeof(uint64_t)) + 4, key[] = SEGMENT_META_KEY;
 
-    p = put_le32(p, w->format | w->overflow_count << SEGMENT_OVERFLOW_SHIFT);
+    p = put_le32(p, SEGMENT_FORMAT_CHUNKED | w->overflow_count << SEGMENT_OVERFLOW_SHIFT);
     p = put_le64(p, m->sequence);
     p = put_le64(put_le64(p, (uint64_t)m->first_rev), (uint64_t)m->next_rev);
     p = put_le64(put_le64(p, m->applied_index), m->applied_term);
     p = put_le64(put_le64(p, (uint64_t)m->last_time_ns), m->record_count);
     INVARIANT(p == b.data + SEGMENT_META_BYTES);
-    if (w->format != SEGMENT_FORMAT)
-        p = put_le64(put_le64(p, (uint64_t)m->base), blocks);
-    if (w->format == SEGMENT_FORMAT_CHUNKED)
-        p = put_le64(p, w->overflow_bytes + w->file.used_bytes + (size_t)(p - b.data) + buf_len(&w->heads) + state.len);
+    p = put_le64(put_le64(p, (uint64_t)m->base), blocks);
+    p = put_le64(p, w->overflow_bytes + w->file.used_bytes + (size_t)(p - b.data) + buf_len(&w->heads) + state.len);
     buf_commit(&b, (size_t)(p - b.data));
     buf_append_slice(&b, buf_slice(&w->heads));
     buf_append_slice(&b, state);
@@ -293,13 +211,9 @@ static void store_meta(struct segment_writer *w, const struct segment_meta *m, s
 /* Stores the remaining blocks and the meta record, and syncs the temporary file. */
 static bool end_records(struct segment_writer *w, const struct segment_meta *meta, struct slice state)
 {
-    if (w->format == SEGMENT_FORMAT_CHUNKED) {
-        end_block(w);
-        store_run(w);
-        store_parity(w);
-    } else {
-        store_positions(w);
-    }
+    end_block(w);
+    store_run(w);
+    store_parity(w);
     store_meta(w, meta, state);
     if (!w->error)
         w->error = dbfile_finish(&w->file);
@@ -309,13 +223,10 @@ static bool end_records(struct segment_writer *w, const struct segment_meta *met
 
 static void remove_unfinished(const struct segment_writer *w)
 {
-    static const char *const suffixes[] = {".tdb.tmp", ".keys.tmp", ".keys"};
     char path[MVCC_FILE_BYTES];
 
-    for (size_t i = 0; i < COUNT_OF(suffixes); i++) {
-        segment_file(path, w->dir, w->sequence, suffixes[i]);
-        unlink(path);
-    }
+    segment_file(path, w->dir, w->sequence, ".tdb.tmp");
+    unlink(path);
     for (unsigned i = 0; i < w->overflow_count; i++) {
         segment_overflow_path(w->dir, w->sequence, i, path);
         unlink(path);
@@ -324,21 +235,14 @@ static void remove_unfinished(const struct segment_writer *w)
 
 static enum status make_visible(struct segment_writer *w, const struct segment_meta *meta, struct slice state, struct error *ret_error)
 {
-    char tmp[MVCC_FILE_BYTES], keys_tmp[MVCC_FILE_BYTES], path[MVCC_FILE_BYTES], keys[MVCC_FILE_BYTES];
-    bool has_keys = w->format != SEGMENT_FORMAT_CHUNKED;
+    char tmp[MVCC_FILE_BYTES], path[MVCC_FILE_BYTES];
 
     segment_file(tmp, w->dir, w->sequence, ".tdb.tmp");
-    segment_file(keys_tmp, w->dir, w->sequence, ".keys.tmp");
     segment_file(path, w->dir, w->sequence, ".tdb");
-    segment_file(keys, w->dir, w->sequence, ".keys");
     if (!end_records(w, meta, state) && !PLANTED(flush_ignores_error))
         return fail_to_write(ret_error, tmp, "cannot write the file");
-    if (has_keys && !key_file_write(&w->keys, keys_tmp, w->sequence, w->no_sync))
-        return fail_to_write(ret_error, keys_tmp, "cannot write the file");
-    if (has_keys && rename(keys_tmp, keys) < 0)
-        return fail_to_write(ret_error, keys, "cannot rename the file");
     /* Renames may reach the disk in any order, and the segment must not appear without its other files. */
-    if ((has_keys || w->overflow_count) && !w->no_sync)
+    if (w->overflow_count && !w->no_sync)
         RETURN_IF_ERROR(segment_sync_names(w->dir, ret_error));
     if (rename(tmp, path) < 0)
         return fail_to_write(ret_error, path, "cannot rename the file");
@@ -348,7 +252,6 @@ static enum status make_visible(struct segment_writer *w, const struct segment_m
 static void writer_free(struct segment_writer *w)
 {
     dbfile_cancel(&w->file);
-    key_file_fini(&w->keys);
     packer_fini(&w->packer);
     for (size_t i = 0; i < w->block_count; i++)
         free((void *)(uintptr_t)w->blocks[i].data);

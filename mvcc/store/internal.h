@@ -58,7 +58,6 @@ struct store_reader {
 struct mvcc {
     char dir[4096];
     uint64_t memtable_limit, entries_limit, step_bytes, spill_bytes;
-    enum mvcc_format format;
     bool no_sync, only_looks;
     struct index *index;
     struct delta_chains chains;
@@ -89,12 +88,6 @@ struct mvcc {
         int64_t sub, create_ns, mod_ns;
     } times[]; /* of records (write.c): who overwrites one asks for them several times */
 };
-
-/* May a new delta build on a record in another segment? Only packed segments let a restart rebuild such chains. */
-static inline bool store_chains_deltas(const struct mvcc *s)
-{
-    return s->format >= MVCC_FORMAT_0_3;
-}
 
 /* Has the write under way changed something, for who reads now? */
 static inline bool store_shows_write(const struct mvcc *s)

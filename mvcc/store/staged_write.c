@@ -141,8 +141,3 @@ void mvcc_resume(struct mvcc *s)
     INVARIANT(s->txn.rests);
     s->txn.rests = false;
 }
-
-bool mvcc_rests(const struct mvcc *s)
-{
-    return s->txn.rests;
-}

@@ -43,12 +43,6 @@ static enum status read_segment(struct mvcc *s, struct mvcc_position at, bool va
 
 /* ---- life ---- */
 
-void mvcc_raise_format(struct mvcc *s, enum mvcc_format format)
-{
-    if (format > s->format)
-        s->format = format;
-}
-
 void mvcc_get_checkpoint(const struct mvcc *s, struct mvcc_checkpoint *ret_checkpoint)
 {
     const struct segment *newest = s->checkpoint;

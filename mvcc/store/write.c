@@ -79,8 +79,7 @@ static void add_record(struct mvcc *s, const struct mvcc_kv *kv, uint32_t flags)
 
     INVARIANT(s->txn.writing && !s->txn.rests && !s->txn.staged && sub < 1u << 31);
     record_encode(memtable_add(s->memtable, s->revision + 1, sub, len), kv, sub, flags);
-    store_count_record(s, index_add(s->index, kv->key, s->revision + 1, (uint32_t)sub, tombstone), kv->value.len,
-                       flags & RECORD_PATCH && store_chains_deltas(s));
+    store_count_record(s, index_add(s->index, kv->key, s->revision + 1, (uint32_t)sub, tombstone), kv->value.len, flags & RECORD_PATCH);
     s->last_time_ns = kv->mod_time_ns;
     store_notify_change(s, kv, tombstone);
 }
@@ -250,7 +249,7 @@ enum status mvcc_patch(struct mvcc *s, struct slice key, const struct patch *pat
         st = store_next_version(s, key, lease, &kv);
     if (st == ST_OK) {
         kv.value = buf_slice(&stored);
-        if (k && flags & RECORD_PATCH && store_chains_deltas(s))
+        if (k && flags & RECORD_PATCH)
             delta_chains_add(&s->chains, key, (struct mvcc_position){k->main, k->sub}, (struct mvcc_position){kv.mod_rev, s->txn.subs},
                        record_bytes(&kv));
         add_record(s, &kv, flags);

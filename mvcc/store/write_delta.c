@@ -111,32 +111,24 @@ static uint32_t encode_costly_change(struct mvcc *s, struct slice key, const str
     return flags | RECORD_CHANGE;
 }
 
-/* In a format without delta chains, a delta and its base must be in the same memtable. */
-static bool can_be_delta_base(const struct mvcc *s, const struct keyindex *k)
-{
-    return store_chains_deltas(s) || newest_of(k).main >= memtable_first_main(s->memtable);
-}
-
 enum status store_encode_patch(struct mvcc *s, const struct keyindex *k, struct slice key, const struct patch *patch, struct buf *out,
                                uint32_t *ret_flags)
 {
     const struct chain *chain;
     const uint8_t *before;
     struct delta next;
-    enum status st;
 
     *ret_flags = 0;
-    if (!k || !can_be_delta_base(s, k))
+    if (!k)
         return make_value(s, key, patch, out);
     if (store_find(s, newest_of(k), RECORD_AS_STORED, &before) != ST_OK || !delta_next(before, patch, s->step_bytes, &next))
         return make_value(s, key, patch, out);
     chain = delta_chains_find(&s->chains, key, next.before);
     if (next.cost > next.len || is_too_long(chain, &next)) {
-        st = make_value(s, key, patch, out);
-        if (st == ST_OK && store_chains_deltas(s))
+        if (make_value(s, key, patch, out) == ST_OK) {
             *ret_flags = encode_costly_change(s, key, chain, &next, out);
-        if (st == ST_OK || !store_chains_deltas(s))
-            return st;
+            return ST_OK;
+        }
         /* The base became corrupt after it was last read. Other members accepted the change, so store the delta, which is still valid. */
     }
     delta_encode(&next, out);

@@ -24,7 +24,7 @@ struct mvcc *drawn_store_open(const struct mvcc_options *o, struct reader *in)
             struct slice key = draw_bytes(in, 1 + draw_below(in, 3));
             struct mvcc_span span = mvcc_span_of(key, slice_of(NULL, 0));
             if (draw_below(in, 3))
-                put_and_patch(s, key, draw_bytes(in, draw_below(in, 20)), o->format >= MVCC_FORMAT_0_3 ? 12 : 0);
+                put_and_patch(s, key, draw_bytes(in, draw_below(in, 20)), o->step_bytes ? 12 : 0);
             else
                 mvcc_delete(s, &span);
         }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A sealed segment with bytes changed: in the TDB file, and in the side file that some have, whose checksum is made right again. The
- * store opens it or refuses, and every read ends in an answer or a refusal.
+ * store opens it or refuses, and every read ends in an answer or a refusal. The input draws a segment of format 4, or chooses a
+ * recorded one of format 1 or 2.
  */
 #include <fcntl.h>
 #include <stdio.h>
@@ -10,13 +11,16 @@
 #include <unistd.h>
 
 #include "common/crc32c.h"
+#include "common/file.h"
 #include "common/mem.h"
+#include "mvcc/transfer.h"
 #include "tests/fuzz/drawn_store.h"
+#include "tests/unit/old_segments.h"
 #include "tests/unit/temp_dir.h"
 
 static char dir[100], tdb[160], keys[160];
 
-static void make_store(struct reader *in, bool packs)
+static void make_store(struct reader *in)
 {
     struct mvcc_options o = {.dir = dir, .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .no_sync = true};
     struct error error = {0};
@@ -24,11 +28,41 @@ static void make_store(struct reader *in, bool packs)
     uint64_t index, term;
     struct mvcc *s = drawn_store_open(&o, in);
 
-    mvcc_raise_format(s, packs ? MVCC_FORMAT_0_3 : MVCC_FORMAT_0_1);
     seal = mvcc_seal_begin(s, slice_of("state", 5));
     INVARIANT(seal && mvcc_seal_write(seal, &error) == ST_OK);
     INVARIANT(mvcc_seal_end(s, seal, &index, &term, &error) == ST_OK);
     mvcc_close(s);
+}
+
+/* Writes a file from memory, or fills the memory from the file if it is still empty. */
+static void mirror_file(const char *path, struct buf *bytes)
+{
+    int fd = open(path, O_RDWR | O_CREAT, 0600);
+    struct stat st;
+
+    INVARIANT(fd >= 0 && fstat(fd, &st) == 0);
+    if (buf_len(bytes)) {
+        INVARIANT(file_write_all(fd, bytes->data, buf_len(bytes)));
+    } else {
+        INVARIANT(read(fd, buf_reserve(bytes, (size_t)st.st_size), (size_t)st.st_size) == st.st_size);
+        buf_commit(bytes, (size_t)st.st_size);
+    }
+    close(fd);
+}
+
+/* Each sample is unpacked only once, because that starts a program. */
+static void copy_sample(struct reader *in)
+{
+    static struct sample {
+        const char *name;
+        struct buf tdb, keys;
+    } samples[] = {{.name = "short"}, {.name = "sparse"}};
+    struct sample *sample = &samples[draw_below(in, 2)];
+
+    if (!buf_len(&sample->tdb))
+        INVARIANT(old_segments_unpack(sample->name, dir));
+    mirror_file(tdb, &sample->tdb);
+    mirror_file(keys, &sample->keys);
 }
 
 static void change_file(struct reader *in, const char *path, bool seal)
@@ -71,7 +105,7 @@ static void read_all(struct mvcc *s)
     enum status st = mvcc_range(s, &q, on_kv, &sum, &result);
 
     INVARIANT(st == ST_OK || st == ST_CORRUPT || st == ST_IO);
-    st = mvcc_history(s, 2, mvcc_revision(s), on_event, &sum);
+    st = mvcc_history(s, mvcc_base(s) ? mvcc_base(s) + 1 : 2, mvcc_revision(s), on_event, &sum);
     INVARIANT(st == ST_OK || st == ST_CORRUPT || st == ST_IO);
     st = mvcc_hash(s, 0, &hash);
     INVARIANT(st == ST_OK || st == ST_CORRUPT || st == ST_IO);
@@ -88,12 +122,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     INVARIANT(temp_dir_make(dir, sizeof dir, "fuzz"));
     snprintf(tdb, sizeof tdb, "%s/0000000000000001.tdb", dir);
     snprintf(keys, sizeof keys, "%s/0000000000000001.keys", dir);
-    make_store(&in, packs);
+    if (packs)
+        make_store(&in);
+    else
+        copy_sample(&in);
     if (draw_below(&in, 2) && !packs)
         change_file(&in, keys, draw_below(&in, 4) != 0);
     if (draw_below(&in, 2))
         change_file(&in, tdb, false);
     if (mvcc_open(&o, &s, &error) == ST_OK) {
+        mvcc_set_compacted(s, mvcc_base(s) ? mvcc_base(s) + 1 : -1);
         read_all(s);
         mvcc_close(s);
     } else {

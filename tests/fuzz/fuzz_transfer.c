@@ -16,12 +16,11 @@ static struct mvcc_options options_for(const char *dir)
     return (struct mvcc_options){.dir = dir, .memtable_bytes = 1 << 20, .seal_entries = UINT64_MAX, .no_sync = true};
 }
 
-static struct mvcc *make_store(const char *dir, bool links, struct reader *in)
+static struct mvcc *make_store(const char *dir, bool has_deltas, struct reader *in)
 {
     struct mvcc_options o = options_for(dir);
 
-    o.format = links ? MVCC_FORMAT_0_3 : MVCC_FORMAT_0_1;
-    o.step_bytes = 1;
+    o.step_bytes = has_deltas;
     return drawn_store_open(&o, in);
 }
 
@@ -44,7 +43,7 @@ static void damage(struct buf *records, struct reader *in)
         record_seal(record, len);
 }
 
-static enum status import(const char *dir, struct slice records, mvcc_rev revision, bool packs, struct reader *in)
+static enum status import(const char *dir, struct slice records, mvcc_rev revision, struct reader *in)
 {
     struct mvcc_import_end end = {.applied_index = 9, .applied_term = 1, .revision = revision, .state = slice_of_text("state")};
     struct mvcc_options o = options_for(dir);
@@ -52,7 +51,6 @@ static enum status import(const char *dir, struct slice records, mvcc_rev revisi
     struct mvcc_import *import;
     enum status st;
 
-    o.format = packs ? MVCC_FORMAT_0_3 : MVCC_FORMAT_0_1;
     st = mvcc_import_open(&o, &import, &error);
     INVARIANT(st == ST_OK);
     while (st == ST_OK && records.len) {
@@ -116,7 +114,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     is_whole = draw_below(&in, 4) == 0;
     for (uint64_t n = is_whole ? 0 : 1 + draw_below(&in, 3); n; n--)
         damage(&records, &in);
-    st = import(to, buf_slice(&records), mvcc_revision(s), size % 2, &in); /* no byte of it: see fuzz_segment */
+    st = import(to, buf_slice(&records), mvcc_revision(s), &in);
     if (st == ST_OK)
         read_all(to, is_whole, hash);
     mvcc_close(s);

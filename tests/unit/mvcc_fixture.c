@@ -13,7 +13,6 @@
 #include "tests/unit/temp_dir.h"
 
 char dir[160], copy[160];
-bool packs_segments;
 static char base[120];
 
 /* ---- files ---- */
@@ -78,8 +77,7 @@ void copy_file(const char *from, const char *to, size_t len_max)
 
 enum status try_open(const char *path, struct mvcc **ret_store, struct error *ret_error)
 {
-    struct mvcc_options o = {
-        .dir = path, .memtable_bytes = 1000, .seal_entries = 20, .step_bytes = 1, .format = FORMAT_IF(packs_segments), .no_sync = true};
+    struct mvcc_options o = {.dir = path, .memtable_bytes = 1000, .seal_entries = 20, .step_bytes = 1, .no_sync = true};
 
     return mvcc_open(&o, ret_store, ret_error);
 }
@@ -134,14 +132,4 @@ int tear_down(void **state)
     rmdir(dir);
     rmdir(copy);
     return rmdir(base);
-}
-
-int run_in_each_format(const struct CMUnitTest *tests, size_t count)
-{
-    int failed;
-
-    packs_segments = false;
-    failed = _cmocka_run_group_tests("each record by itself", tests, count, set_up, tear_down);
-    packs_segments = true;
-    return failed + _cmocka_run_group_tests("records packed", tests, count, set_up, tear_down);
 }

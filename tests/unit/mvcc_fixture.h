@@ -11,12 +11,6 @@ extern char dir[160], copy[160];
 int set_up(void **state); /* of a group */
 int tear_down(void **state);
 
-/* How stores write their segments (format 4, or formats 1 and 2). */
-extern bool packs_segments;
-#define FORMAT_IF(packs) ((packs) ? MVCC_FORMAT_0_3 : MVCC_FORMAT_0_2)
-#define RUN_IN_EACH_FORMAT(tests) run_in_each_format(tests, sizeof(tests) / sizeof *(tests))
-int run_in_each_format(const struct CMUnitTest *tests, size_t count); /* how many failed */
-
 /* Its files. */
 void empty_dir(const char *path);
 /* The caller frees it. */

@@ -19,6 +19,8 @@ struct recipe {
     uint64_t file_bytes_max; /* 0: no overflow files */
 };
 
+bool uses_old_formats;
+
 static void put_one(struct mvcc *s, const char *key, struct slice value, int64_t lease)
 {
     uint64_t index = mvcc_applied_index(s) + 1;
@@ -216,6 +218,24 @@ void sample_unpack(const char *name, struct model *m)
     empty_dir(dir);
     assert_true(old_segments_unpack(name, dir));
     draw_log(find_recipe(name), m, NULL);
+}
+
+void sample_load(const char *name, struct model *m)
+{
+    if (uses_old_formats)
+        sample_unpack(name, m);
+    else
+        sample_write(name, m);
+}
+
+int run_in_each_format(const struct CMUnitTest *tests, size_t count)
+{
+    int failed;
+
+    uses_old_formats = true;
+    failed = _cmocka_run_group_tests("formats 1 and 2", tests, count, set_up, tear_down);
+    uses_old_formats = false;
+    return failed + _cmocka_run_group_tests("format 4", tests, count, set_up, tear_down);
 }
 
 struct mvcc *open_compacted(void)

@@ -28,6 +28,13 @@ const char *sample_name(size_t i);
  */
 void sample_write(const char *name, struct model *m);
 void sample_unpack(const char *name, struct model *m);
+/* Calls one of those two, as the current group of RUN_IN_EACH_FORMAT requires. */
+void sample_load(const char *name, struct model *m);
+
+extern bool uses_old_formats;
+#define RUN_IN_EACH_FORMAT(tests) run_in_each_format(tests, sizeof(tests) / sizeof *(tests))
+/* Returns how many tests failed. */
+int run_in_each_format(const struct CMUnitTest *tests, size_t count);
 
 /* Opens `dir`, and restores the compact revision from the checkpoint's state, as the store's owner does. */
 struct mvcc *open_compacted(void);

@@ -227,7 +227,8 @@ void write_seal(void)
     node_on_seal_written(node, seal, ST_OK, &error);
 }
 
-void flip_in_store(const char *text)
+/* Flips a bit in the first byte of `text`, where that first occurs after `anchor`. */
+static void flip_after(struct slice anchor, const char *text)
 {
     static uint8_t bytes[1 << 20];
     char path[200];
@@ -239,11 +240,26 @@ void flip_in_store(const char *text)
     file = fopen(path, "r+b");
     assert_non_null(file);
     len = fread(bytes, 1, sizeof bytes, file);
-    at = memmem(bytes, len, text + 1, strlen(text + 1));
+    at = memmem(bytes, len, anchor.data, anchor.len);
+    assert_non_null(at);
+    at = memmem(at, len - (size_t)(at - bytes), text + 1, strlen(text + 1));
     assert_non_null(at);
     assert_int_equal(fseek(file, at - 1 - bytes, SEEK_SET), 0);
     assert_int_equal(fputc(at[-1] ^ 1, file), at[-1] ^ 1);
     assert_int_equal(fclose(file), 0);
+}
+
+void flip_in_store(const char *text)
+{
+    flip_after(slice_of_text(""), text);
+}
+
+/* The parity has a copy of the key. So the search starts at block 0: TDB's magic number of a record, and a TDB key of 9 zero bytes. */
+void flip_key_in_store(const char *text)
+{
+    static const uint32_t block_start[4] = {0x26011999};
+
+    flip_after(slice_of(block_start, sizeof *block_start + 9), text);
 }
 
 unsigned sent_of(enum raft_message_type type)

@@ -55,6 +55,8 @@ void close_node(void);
 void write_seal(void);
 /* A bit there, of the first byte of that text; again: it is as it was. */
 void flip_in_store(const char *text);
+/* Flips a bit in the key of the first record, which makes even its head unreadable. A second call repairs it. */
+void flip_key_in_store(const char *text);
 unsigned sent_of(enum raft_message_type type);
 /* The last one; NULL: there was none. */
 const struct node_event *event_of(enum node_event_kind kind);

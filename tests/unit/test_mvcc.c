@@ -8,8 +8,7 @@
 
 #include "common/limits.h"
 #include "mvcc/watch/watch.h"
-#include "tests/unit/mvcc_fixture.h"
-#include "tests/unit/mvcc_model.h"
+#include "tests/unit/mvcc_samples.h"
 
 /* ---- the model ---- */
 
@@ -285,24 +284,11 @@ static void whatever_a_crash_leaves_of_a_seal_the_store_opens(void **state)
     } cases[] = {{".tdb.tmp", NULL, false}, {".tdb.tmp", ".keys.tmp", false}, {".tdb.tmp", ".keys", false},
                  {".tdb", ".keys.tmp", true}, {".tdb", NULL, true},          {".tdb", ".keys", true}};
     struct rng rng = {.state = 11};
-    uint64_t first;
     struct model m;
     struct mvcc *s;
 
     (void)state;
-    empty_dir(dir);
-    model_init(&m);
-    s = open_store(dir);
-    for (int i = 0; i < 40; i++)
-        model_draw(&m, &rng);
-    model_feed(&m, s);
-    seal_all(s, "one");
-    first = mvcc_applied_index(s);
-    for (int i = 0; i < 40; i++)
-        model_draw(&m, &rng);
-    model_feed(&m, s);
-    seal_all(s, "two");
-    mvcc_close(s);
+    sample_load("three-segments", &m);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
         for (size_t cut = 0; cut <= 10; cut++) { /* a temporary file may be of any length */
             struct mvcc_checkpoint checkpoint;
@@ -312,15 +298,15 @@ static void whatever_a_crash_leaves_of_a_seal_the_store_opens(void **state)
                 continue;
             empty_dir(copy);
             copy_file(name_of(dir, 1, ".tdb"), name_of(copy, 1, ".tdb"), SIZE_MAX);
-            if (!packs_segments)
+            if (uses_old_formats)
                 copy_file(name_of(dir, 1, ".keys"), name_of(copy, 1, ".keys"), SIZE_MAX);
             copy_file(name_of(dir, 2, ".tdb"), name_of(copy, 2, cases[i].tdb), is_tmp ? len : SIZE_MAX);
-            if (cases[i].keys && !packs_segments)
+            if (cases[i].keys && uses_old_formats)
                 copy_file(name_of(dir, 2, ".keys"), name_of(copy, 2, cases[i].keys), SIZE_MAX);
             s = open_store(copy);
             mvcc_get_checkpoint(s, &checkpoint);
-            assert_true(slice_equal(checkpoint.state, slice_of_text(cases[i].sealed ? "two" : "one")));
-            assert_int_equal(mvcc_applied_index(s), cases[i].sealed ? m.log_count : first);
+            assert_true(slice_equal(checkpoint.state, slice_of_text(cases[i].sealed ? "-1 2" : "-1 1")));
+            assert_int_equal(mvcc_applied_index(s), m.log_count / 3 * (cases[i].sealed ? 2 : 1));
             model_feed(&m, s);
             model_compare(&m, s, &rng, 20);
             /* It can be sealed again, over what was left. */
@@ -657,12 +643,12 @@ int main(void)
         cmocka_unit_test(entries_that_change_nothing_lead_to_a_seal_too),
         cmocka_unit_test(the_wildest_clock_does_not_stop_time),
         cmocka_unit_test(a_clock_that_is_ahead_moves_the_times_of_its_own_keys_only),
-        cmocka_unit_test(whatever_a_crash_leaves_of_a_seal_the_store_opens),
         cmocka_unit_test(who_is_told_of_a_change_may_read_another_key),
         cmocka_unit_test(opening_tells_how_much_it_has_read),
         cmocka_unit_test(every_watcher_gets_every_change_once_and_in_order),
         cmocka_unit_test(who_wants_it_hears_of_what_its_keys_own_in_one_order),
     };
+    const struct CMUnitTest readers[] = {cmocka_unit_test(whatever_a_crash_leaves_of_a_seal_the_store_opens)};
 
-    return RUN_IN_EACH_FORMAT(tests);
+    return cmocka_run_group_tests(tests, set_up, tear_down) + RUN_IN_EACH_FORMAT(readers);
 }

@@ -10,8 +10,7 @@
 #include "common/mem.h"
 #include "mvcc/segment/segment.h"
 #include "mvcc/transfer.h"
-#include "tests/unit/mvcc_fixture.h"
-#include "tests/unit/mvcc_model.h"
+#include "tests/unit/mvcc_samples.h"
 
 #define FLIP_STRIDE tier_size(5, 1) /* odd, so that every offset within a word and every bit is reached */
 
@@ -19,7 +18,7 @@ static const char *const suffixes[] = {".tdb", ".keys"};
 
 static int suffix_count(void)
 {
-    return packs_segments ? 1 : 2;
+    return uses_old_formats ? 2 : 1;
 }
 
 /* A put on what cannot be read is refused: with another creation time than on other replicas it would be theirs no more. */
@@ -78,18 +77,10 @@ static void no_flipped_byte_of_a_segment_gives_a_wrong_answer(void **state)
 {
     struct rng rng = {.state = 21};
     struct model m;
-    struct mvcc *s;
 
     (void)state;
-    empty_dir(dir);
     empty_dir(copy);
-    model_init(&m);
-    s = open_store(dir);
-    for (int i = 0; i < 6; i++)
-        model_draw(&m, &rng);
-    model_feed(&m, s);
-    seal_all(s, "state");
-    mvcc_close(s);
+    sample_load("short", &m);
     for (int i = 0; i < suffix_count(); i++)
         copy_file(name_of(dir, 1, suffixes[i]), name_of(copy, 1, suffixes[i]), SIZE_MAX);
     for (int i = 0; i < suffix_count(); i++) {
@@ -115,20 +106,10 @@ static void no_flipped_byte_of_a_segment_gives_a_wrong_answer(void **state)
     model_fini(&m);
 }
 
-/* A file of a store with so many changes that sealed them into segment 1; the caller frees it. */
-static uint8_t *sealed_file(struct model *m, uint64_t seed, int changes, const char *suffix, size_t *ret_len)
+/* Loads a sample, and returns a file of its first segment. The caller frees it. */
+static uint8_t *sealed_file(struct model *m, const char *sample, const char *suffix, size_t *ret_len)
 {
-    struct rng rng = {.state = seed};
-    struct mvcc *s;
-
-    empty_dir(dir);
-    model_init(m);
-    s = open_store(dir);
-    for (int i = 0; i < changes; i++)
-        model_draw(m, &rng);
-    model_feed(m, s);
-    seal_all(s, "state");
-    mvcc_close(s);
+    sample_load(sample, m);
     return file_read(name_of(dir, 1, suffix), ret_len);
 }
 
@@ -142,8 +123,8 @@ static void no_misplaced_block_of_a_segment_gives_a_wrong_answer(void **state)
 
     (void)state;
     for (int i = 0; i < suffix_count(); i++) {
-        uint8_t *other = sealed_file(&other_model, 41, 150, suffixes[i], &other_len);
-        uint8_t *data = sealed_file(&m, 40, 150, suffixes[i], &len);
+        uint8_t *other = sealed_file(&other_model, "other-medium", suffixes[i], &other_len);
+        uint8_t *data = sealed_file(&m, "medium", suffixes[i], &len);
         uint8_t *damaged = mem_copy(data, len);
         empty_dir(copy);
         for (int k = 0; k < suffix_count(); k++)
@@ -173,7 +154,7 @@ static void cut_open_file(void)
     struct model m;
     struct mvcc *s;
     size_t len, unused;
-    uint8_t *data = sealed_file(&m, 50, 400, ".tdb", &len);
+    uint8_t *data = sealed_file(&m, "long", ".tdb", &len);
 
     /* TDB fills its free space from the end, so the records follow the last page of zeros. Cut off half of them. */
     for (unused = len - sizeof zeros; unused && memcmp(data + unused, zeros, sizeof zeros) != 0;)
@@ -203,7 +184,7 @@ static void what_is_cut_off_an_open_file_is_damage(void **state)
 {
     (void)state;
     for (int i = 0; i < 2; i++) {
-        packs_segments = i;
+        uses_old_formats = i;
         cut_open_file();
     }
 }
@@ -216,16 +197,7 @@ static void a_missing_or_foreign_segment_is_refused(void **state)
     struct model m;
 
     (void)state;
-    empty_dir(dir);
-    model_init(&m);
-    s = open_store(dir);
-    for (int k = 0; k < 3; k++) {
-        for (int i = 0; i < 10; i++)
-            model_draw(&m, &rng);
-        model_feed(&m, s);
-        seal_all(s, "");
-    }
-    mvcc_close(s);
+    sample_load("three-segments", &m);
     copy_file(name_of(dir, 2, ".tdb"), name_of(copy, 2, ".tdb"), SIZE_MAX);
     assert_int_equal(unlink(name_of(dir, 2, ".tdb")), 0);
     assert_int_equal(try_open(dir, &s, &error), ST_CORRUPT);
@@ -234,7 +206,7 @@ static void a_missing_or_foreign_segment_is_refused(void **state)
     copy_file(name_of(copy, 2, ".tdb"), name_of(dir, 2, ".tdb"), SIZE_MAX);
     mvcc_close(open_store(dir));
     /* The keys of another segment are not believed. */
-    if (!packs_segments)
+    if (uses_old_formats)
         copy_file(name_of(dir, 1, ".keys"), name_of(dir, 2, ".keys"), SIZE_MAX);
     s = open_store(dir);
     model_compare(&m, s, &rng, 50);
@@ -256,30 +228,20 @@ static void damage(const char *path, struct slice where)
 
 static void who_wants_no_value_reads_none(void **state)
 {
-    enum { LEN = 100000 };
-    struct slice key = slice_of_text("a key that is in no value");
-    struct slice middle = slice_of_text("the middle of the value");
-    struct slice head = slice_of("no value\xa0\x86\x01", 11); /* the end of the key, followed by LEN */
-    uint8_t *value = mem_zero(LEN);
+    struct slice key = slice_of_text(LONG_VALUE_KEY), middle = slice_of_text(LONG_VALUE_MIDDLE);
+    struct slice head = slice_of("no value\xa0\x86\x01", 11); /* the end of the key, followed by LONG_VALUE_BYTES */
     struct mvcc_kv kv;
     struct mvcc *s;
 
     (void)state;
-    memcpy(value + LEN / 2, middle.data, middle.len);
     for (int damaged_head = 0; damaged_head < suffix_count(); damaged_head++) { /* packed ones have no second */
-        empty_dir(dir);
-        s = open_store(dir);
-        mvcc_begin(s, 1, 1, 1000);
-        assert_int_equal(mvcc_put(s, key, slice_of(value, LEN), 7), ST_OK);
-        mvcc_end(s);
-        seal_all(s, "");
-        mvcc_close(s);
+        sample_load("long-value", NULL);
         damage(name_of(dir, 1, ".tdb"), damaged_head ? head : middle);
         s = open_store(dir);
         assert_int_equal(mvcc_get(s, key, 0, false, &kv), ST_OK);
         assert_true(slice_equal(kv.key, key));
         assert_int_equal(kv.value.len, 0);
-        assert_int_equal(kv.value_len, LEN);
+        assert_int_equal(kv.value_len, LONG_VALUE_BYTES);
         assert_int_equal(kv.lease, 7);
         assert_int_equal(kv.version, 1);
         assert_int_equal(kv.create_time_ns, kv.mod_time_ns);
@@ -287,30 +249,6 @@ static void who_wants_no_value_reads_none(void **state)
         assert_int_equal(mvcc_get(s, key, 0, true, &kv), damaged_head ? ST_OK : ST_CORRUPT);
         mvcc_close(s);
     }
-    free(value);
-}
-
-/* One in which records are missing that nobody needs: of each four revisions that overwrite each other only the last one is there. */
-static struct mvcc *open_sparse(void)
-{
-    enum { WRITES = 300 }; /* more than a block has records */
-    char key[20];
-    struct mvcc *s;
-
-    empty_dir(dir);
-    s = open_store(dir);
-    for (unsigned i = 1; i <= WRITES; i++) {
-        mvcc_begin(s, i, 1, 1000 + i);
-        assert_int_equal(mvcc_put(s, slice_of(key, (size_t)snprintf(key, sizeof key, "key/%u", i / 4)), slice_of_text("value"), 0), ST_OK);
-        mvcc_end(s);
-    }
-    mvcc_begin(s, WRITES + 1, 1, 1);
-    assert_int_equal(mvcc_compact(s, WRITES + 1), ST_OK);
-    mvcc_end(s);
-    while (mvcc_trim(s, UINT32_MAX))
-        continue;
-    seal_all(s, "");
-    return s;
 }
 
 static enum status export_all(struct mvcc *s, struct buf *out)
@@ -327,11 +265,11 @@ static enum status export_all(struct mvcc *s, struct buf *out)
 /* What is damaged while the store is open is no record that went with a compaction: who copies the store, or writes a segment anew, would lose it for ever. */
 static void no_record_is_missing_where_some_may_be(void **state)
 {
-    struct mvcc *s = open_sparse();
     struct buf whole = {0}, out = {0};
     unsigned refused = 0;
     size_t len;
-    uint8_t *data = file_read(name_of(dir, 1, ".tdb"), &len);
+    uint8_t *data = sealed_file(NULL, "sparse", ".tdb", &len);
+    struct mvcc *s = open_compacted();
     int fd = open(name_of(dir, 1, ".tdb"), O_WRONLY);
 
     (void)state;
@@ -365,7 +303,7 @@ static void the_end_of_a_segment_is_found_without_its_list_of_positions(void **s
     int fd;
 
     (void)state;
-    mvcc_close(open_sparse());
+    sample_load("sparse", NULL);
     assert_int_equal(segment_open(dir, 1, &segment, NULL), ST_OK);
     first = (struct mvcc_position){.main = segment_meta(segment)->first_rev};
     end = (struct mvcc_position){.main = segment_meta(segment)->next_rev};
@@ -383,7 +321,7 @@ static void the_end_of_a_segment_is_found_without_its_list_of_positions(void **s
 /* Nobody else can tell a member that is alone which keys there are: so it starts, whatever sector is damaged, but for what the file says of itself. */
 static void a_damaged_sector_costs_no_key(void **state)
 {
-    enum { KEYS = 3000, SECTOR = 4096, REFUSED_MAX = 3 };
+    enum { SECTOR = 4096, REFUSED_MAX = 3 };
     static const uint8_t zeroes[SECTOR];
     struct error error = {0};
     unsigned refused = 0;
@@ -395,23 +333,14 @@ static void a_damaged_sector_costs_no_key(void **state)
     int fd;
 
     (void)state;
-    empty_dir(dir);
-    s = open_store(dir);
-    for (unsigned i = 1; i <= KEYS; i++) {
-        mvcc_begin(s, i, 1, 1000 + i);
-        assert_int_equal(mvcc_put(s, slice_of(key, (size_t)snprintf(key, sizeof key, "key/%u", i)), slice_of_text("value"), 0), ST_OK);
-        mvcc_end(s);
-    }
-    seal_all(s, "");
-    mvcc_close(s);
-    data = file_read(name_of(dir, 1, ".tdb"), &len);
+    data = sealed_file(NULL, "many-keys", ".tdb", &len);
     fd = open(name_of(dir, 1, ".tdb"), O_WRONLY);
     assert_true(fd >= 0 && len > 20 * SECTOR);
     for (size_t at = 0; at < len; at += SECTOR) {
         size_t part = len - at < SECTOR ? len - at : SECTOR;
         assert_int_equal(pwrite(fd, zeroes, part, (off_t)at), part);
         if (try_open(dir, &s, &error) == ST_OK) {
-            for (unsigned i = 1; i <= KEYS; i++)
+            for (unsigned i = 1; i <= MANY_KEYS; i++)
                 assert_true(mvcc_get(s, slice_of(key, (size_t)snprintf(key, sizeof key, "key/%u", i)), 0, true, &kv) != ST_NOT_FOUND);
             mvcc_close(s);
         } else {
@@ -427,25 +356,16 @@ static void a_damaged_sector_costs_no_key(void **state)
 /* Those that are not packed yet are written anew. One that cannot be read is in nobody's way, and not tried without end. */
 static void what_cannot_be_read_is_tried_once(void **state)
 {
-    struct mvcc_options o = {.dir = dir, .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .no_sync = true};
     unsigned packed = 0, failed = 0;
     struct mvcc_rewrite *r;
     struct mvcc *s;
 
     (void)state;
-    empty_dir(dir);
-    assert_int_equal(mvcc_open(&o, &s, NULL), ST_OK);
-    for (uint64_t i = 1; i <= 5; i++) {
-        const char key[] = {(char)('a' + i % 5), 0};
-        mvcc_begin(s, i, 1, 1);
-        assert_int_equal(i == 4 ? mvcc_compact(s, 4) : mvcc_put(s, slice_of_text(key), slice_of_text("a value"), 0), ST_OK);
-        mvcc_end(s);
-        seal_all(s, "");
-    }
+    sample_unpack("tiny-segments", NULL);
+    s = open_compacted();
     while (mvcc_trim(s, UINT32_MAX))
         continue;
     damage(name_of(dir, 1, ".tdb"), slice_of_text("a value"));
-    mvcc_raise_format(s, MVCC_FORMAT_0_3);
     for (bool is_whole = false; (r = mvcc_rewrite_begin(s)) && failed < 3; is_whole = false) {
         while (!is_whole && mvcc_rewrite_write(r, &is_whole, NULL) == ST_OK)
             continue;
@@ -493,6 +413,8 @@ int main(void)
     const struct CMUnitTest first[] = {
         /* each test of cmocka's takes the signal for itself */
         cmocka_unit_test(what_is_cut_off_an_open_file_is_damage),
+        cmocka_unit_test(what_cannot_be_read_is_tried_once),
+        cmocka_unit_test(a_record_is_unreadable_while_no_file_can_be_opened),
     };
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_flipped_byte_of_a_segment_gives_a_wrong_answer),
@@ -502,8 +424,6 @@ int main(void)
         cmocka_unit_test(no_record_is_missing_where_some_may_be),
         cmocka_unit_test(the_end_of_a_segment_is_found_without_its_list_of_positions),
         cmocka_unit_test(a_damaged_sector_costs_no_key),
-        cmocka_unit_test(what_cannot_be_read_is_tried_once),
-        cmocka_unit_test(a_record_is_unreadable_while_no_file_can_be_opened),
     };
 
     return cmocka_run_group_tests(first, set_up, tear_down) + RUN_IN_EACH_FORMAT(tests);

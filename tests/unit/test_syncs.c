@@ -128,7 +128,7 @@ static void a_sealed_segment_is_durable(void **state)
     for (unsigned i = 1; i <= 3; i++) {
         write_some();
         seal();
-        assert_int_equal(check_durable(path), 2 * i);
+        assert_int_equal(check_durable(path), i);
     }
 }
 
@@ -226,7 +226,7 @@ static void a_power_cut_in_a_seal_takes_the_new_segment_or_nothing(void **state)
             is_over = seal_and_end(true, seed, calls);
             end();
         }
-    assert_int_equal(calls, 8 + 2); /* two files are made, synced and renamed, with a sync of the directory after each rename */
+    assert_int_equal(calls, 4 + 2); /* the file is made, synced and renamed, and the directory is synced */
 }
 
 static void a_power_cut_never_leaves_a_segment_without_its_overflow_files(void **state)
@@ -243,7 +243,7 @@ static void a_power_cut_never_leaves_a_segment_without_its_overflow_files(void *
             end();
         }
     segment_set_file_bytes_max(UINT32_MAX / 2);
-    assert_true(calls > 15);
+    assert_true(calls > 4 + 2 + 3); /* more than a segment needs without overflow files */
 }
 
 /* A process that ended before the last sync may leave names that only its kernel knows. */
@@ -258,7 +258,7 @@ static void what_a_start_finds_is_durable_when_it_is_used(void **state)
         begin();
         is_over = seal_and_end(false, 0, calls);
         path_of("store", path);
-        assert_true(check_durable(path) >= 2);
+        assert_true(check_durable(path) >= 1);
         assert_int_equal(check_durable(root), 1);
         end();
     }

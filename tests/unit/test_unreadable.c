@@ -113,7 +113,7 @@ static void begin_alone(void)
     check_done(put("good", "sound"), ST_OK);
     check_done(put("other", "sound"), ST_OK);
     write_seal();
-    flip_in_store("damaged");
+    flip_key_in_store("bad");
 }
 
 static void alone_what_depends_on_it_is_refused_before_it_is_in_the_log(void **state)
@@ -158,12 +158,12 @@ static void what_is_in_the_log_waits(void **state)
 
     (void)state;
     begin_alone();
-    flip_in_store("damaged");
+    flip_key_in_store("bad");
     sealed = mvcc_applied_index(store);
     check_done(put("bad", "new"), ST_OK);
     check_done(put("good", "2"), ST_OK);
     close_node();
-    flip_in_store("damaged");
+    flip_key_in_store("bad");
     open_node(1, UINT64_MAX, false);
     assert_int_equal(unreadables, 1);
     assert_int_equal(mvcc_applied_index(store), sealed);
@@ -173,7 +173,7 @@ static void what_is_in_the_log_waits(void **state)
     }
     assert_int_equal(unreadables, 1); /* it is said once */
     assert_int_equal(mvcc_applied_index(store), sealed);
-    flip_in_store("damaged");
+    flip_key_in_store("bad");
     node_tick(node, NS_PER_S);
     node_run(node);
     assert_true(mvcc_applied_index(store) > sealed + 1);
@@ -241,7 +241,7 @@ static void begin_as_follower(void)
     open_node(3, SEALED, false);
     hear_puts(0, (const char *[]){"bad", "good", "other"}, SEALED);
     write_seal();
-    flip_in_store("damaged");
+    flip_key_in_store("bad");
     sent_count = 0;
     hear_puts(SEALED, (const char *[]){"good", "bad", "other"}, 3);
 }
@@ -261,7 +261,7 @@ static void a_follower_stores_and_votes_and_applies_later(void **state)
     node_run(node);
     assert_int_equal(sent_of(RAFT_MSG_VOTE_RESPONSE), 1);
     assert_false(sent[sent_count - 1].reject);
-    flip_in_store("damaged");
+    flip_key_in_store("bad");
     node_tick(node, 20 * MS);
     node_run(node);
     assert_int_equal(mvcc_applied_index(store), SEALED + 3);
@@ -294,7 +294,7 @@ static void a_member_that_applies_nothing_says_so(void **state)
     hear_of_leader(2, 1);
     assert_int_equal(put("good", "3"), ST_CORRUPT);
     assert_int_equal(node_read(node, INT64_MAX, on_done, NULL, NULL), ST_CORRUPT);
-    flip_in_store("damaged");
+    flip_key_in_store("bad");
     node_tick(node, 20 * MS);
     node_run(node);
     answers = 0;
@@ -312,7 +312,7 @@ static void a_member_that_knows_of_damage_refuses_what_depends_on_it(void **stat
     open_node(3, SEALED, false);
     hear_puts(0, (const char *[]){"bad", "good", "other"}, SEALED);
     write_seal();
-    flip_in_store("damaged");
+    flip_key_in_store("bad");
     assert_int_equal(mvcc_get(store, slice_of_text("bad"), 0, false, &kv), ST_CORRUPT);
     assert_int_equal(put("bad", "3"), ST_CORRUPT);
     assert_int_equal(put("good", "3"), ST_OK);
@@ -406,7 +406,7 @@ static void a_commit_is_rejected_if_attributes_in_its_directory_are_unreadable(v
     open_node(1, 2, false);
     check_done(propose(COMMAND_PUT, &r.base), ST_OK);
     write_seal();
-    flip_in_store("damaged");
+    flip_key_in_store("attr:");
     assert_int_equal(check_commit(NULL), ST_CORRUPT);
     close_node();
 }

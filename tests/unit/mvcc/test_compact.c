@@ -14,8 +14,7 @@
 #include "mvcc/segment/inspect.h"
 #include "mvcc/store/internal.h"
 #include "mvcc/transfer.h"
-#include "tests/unit/mvcc_fixture.h"
-#include "tests/unit/mvcc_model.h"
+#include "tests/unit/mvcc_samples.h"
 
 #define QUESTIONS 3 /* after each step */
 
@@ -34,19 +33,10 @@ static void write_state(const struct mvcc *s, char ret_text[32])
     snprintf(ret_text, 32, "%lld", (long long)mvcc_compact_revision(s));
 }
 
-/* Reopens the store and restores the compact revision from the saved state, as the store's owner does. */
 static struct mvcc *reopen(struct mvcc *s)
 {
-    struct mvcc_checkpoint checkpoint;
-    char text[32] = "";
-
     mvcc_close(s);
-    s = open_store(dir);
-    mvcc_get_checkpoint(s, &checkpoint);
-    if (checkpoint.state.len)
-        memcpy(text, checkpoint.state.data, checkpoint.state.len);
-    mvcc_set_compacted(s, checkpoint.state.len ? atoll(text) : -1);
-    return s;
+    return open_compacted();
 }
 
 static void step_flush(struct pair *p)
@@ -117,8 +107,6 @@ static void step(struct pair *p)
     case 8:
         if (!p->seal && !p->rewrite && rng_below(&p->rng, 4) == 0)
             p->store = reopen(p->store);
-        else if (p->m.has_hot_keys && rng_below(&p->rng, 8) == 0)
-            mvcc_raise_format(p->store, MVCC_FORMAT_0_3); /* lasts until the next start, which restores the format from the log */
         break;
     default:
         model_draw(m, &p->rng);
@@ -148,6 +136,19 @@ static void pair_open(struct pair *p, uint64_t seed)
     model_init(&p->m);
     p->store = open_store(dir);
     p->whole = open_store(copy);
+}
+
+/* In the group of the old formats, the store starts from recorded segments, which its rewrites then convert. */
+static void pair_open_for_steps(struct pair *p, uint64_t seed)
+{
+    pair_open(p, seed);
+    if (uses_old_formats) {
+        model_fini(&p->m);
+        sample_unpack(seed % 2 ? "deltas" : "compacted-deltas", &p->m);
+        p->store = reopen(p->store);
+        model_feed(&p->m, p->whole);
+    }
+    p->m.has_hot_keys = seed % 3;
 }
 
 static void pair_close(struct pair *p)
@@ -214,8 +215,7 @@ static void compaction_changes_no_valid_read(void **state)
     (void)state;
     for (; done < steps; seed++) {
         struct pair p;
-        pair_open(&p, seed);
-        p.m.has_hot_keys = seed % 3;
+        pair_open_for_steps(&p, seed);
         for (unsigned i = 0; i < 700; i++, done++) {
             step(&p);
             compare(&p);
@@ -238,7 +238,6 @@ static void copy_store(struct pair *p, struct mvcc_import_end *end)
     struct error error = {0};
     struct buf b = {0};
 
-    o.format = FORMAT_IF(rng_below(&p->rng, 2));
     assert_int_equal(mvcc_import_open(&o, &import, &error), ST_OK);
     do {
         if (!hold.is_held || rng_below(&p->rng, 10) == 0) {
@@ -276,8 +275,7 @@ static void a_copy_of_a_compacted_store_is_the_same(void **state)
         struct mvcc_import_end end = {.applied_term = 1, .state = slice_of_text("")};
         uint32_t hash, expected;
         struct mvcc *got;
-        pair_open(&p, seed);
-        p.m.has_hot_keys = seed % 3;
+        pair_open_for_steps(&p, seed);
         for (unsigned i = 0; i < 300; i++)
             step(&p);
         mvcc_close(p.whole);
@@ -523,8 +521,6 @@ static void rewrite_threshold_depends_on_free_space(struct mvcc *s)
 /* Two thirds of the records are live, but nearly all bytes are dead. */
 static void dead_records_are_weighed_by_size(void **state)
 {
-    enum { LEN = 100000, TIMES = 60 };
-    char *value = mem_zero(LEN), key[20];
     struct mvcc_options o = {.dir = dir, .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .no_sync = true};
     struct mvcc_weighing *w;
     struct mvcc_rewrite *r;
@@ -533,27 +529,18 @@ static void dead_records_are_weighed_by_size(void **state)
     struct mvcc *s;
 
     (void)state;
-    empty_dir(dir);
+    sample_load("overwritten", NULL);
     assert_int_equal(mvcc_open(&o, &s, NULL), ST_OK);
-    for (unsigned i = 1; i <= TIMES; i++) {
-        mvcc_begin(s, i, 1, 1);
-        assert_int_equal(mvcc_put(s, slice_of_text("long"), slice_of(value, LEN), 0), ST_OK);
-        for (unsigned k = 0; k < 2; k++)
-            assert_int_equal(mvcc_put(s, slice_of(key, (size_t)snprintf(key, sizeof key, "%u/%u", i, k)), slice_of_text("v"), 0), ST_OK);
-        mvcc_end(s);
-    }
-    seal_all(s, "");
     compact_all(s);
     while (mvcc_trim(s, UINT32_MAX))
         continue;
     for (unsigned i = 2; i < 4; i++) { /* until a checkpoint contains the compaction and none contains the first segment */
-        mvcc_begin(s, TIMES + i, 1, 1);
+        mvcc_begin(s, mvcc_applied_index(s) + 1, 1, 1);
         assert_int_equal(mvcc_put(s, slice_of_text("last"), slice_of_text("v"), 0), ST_OK);
         mvcc_end(s);
         seal_all(s, "");
     }
     rewrite_threshold_depends_on_free_space(s);
-    mvcc_raise_format(s, MVCC_FORMAT_0_3);
     assert_null(mvcc_rewrite_begin(s)); /* by record count the rewrite can wait, but the dead records may be the large ones */
     w = mvcc_weigh_begin(s);
     assert_non_null(w);
@@ -568,9 +555,8 @@ static void dead_records_are_weighed_by_size(void **state)
     mvcc_rewrite_end(s, r);
     mvcc_rewrite_free(r);
     mvcc_get_stats(s, &stats);
-    assert_in_range(stats.disk_bytes, LEN, 3 * LEN);
+    assert_in_range(stats.disk_bytes, LONG_VALUE_BYTES, 3 * LONG_VALUE_BYTES);
     mvcc_close(s);
-    free(value);
 }
 
 static void a_sample_has_no_duplicates_and_covers_all_parts(void **state)
@@ -744,18 +730,20 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(all_changes_of_the_compact_revision_stay),
         cmocka_unit_test(a_crash_keeps_the_changes_of_the_checkpointed_compact_revision),
-        cmocka_unit_test(compaction_changes_no_valid_read),
-        cmocka_unit_test(a_copy_of_a_compacted_store_is_the_same),
         cmocka_unit_test(an_incomplete_copy_is_not_resumed),
         cmocka_unit_test(compacted_revisions_are_rejected_before_the_log_entry_arrives),
         cmocka_unit_test(dead_records_are_removed_from_disk),
         cmocka_unit_test(a_failed_rewrite_leaves_no_file),
         cmocka_unit_test(flushes_proceed_during_a_rewrite),
-        cmocka_unit_test(dead_records_are_weighed_by_size),
         cmocka_unit_test(a_sample_has_no_duplicates_and_covers_all_parts),
         cmocka_unit_test(a_large_dead_set_survives_splitting_joining_and_sorting),
         cmocka_unit_test(an_oversized_rewrite_produces_several_segments),
     };
+    const struct CMUnitTest readers[] = {
+        cmocka_unit_test(compaction_changes_no_valid_read),
+        cmocka_unit_test(a_copy_of_a_compacted_store_is_the_same),
+        cmocka_unit_test(dead_records_are_weighed_by_size),
+    };
 
-    return RUN_IN_EACH_FORMAT(tests);
+    return cmocka_run_group_tests(tests, set_up, tear_down) + RUN_IN_EACH_FORMAT(readers);
 }

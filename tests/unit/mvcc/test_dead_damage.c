@@ -261,6 +261,5 @@ int main(void)
         cmocka_unit_test(a_segment_with_corrupt_metadata_is_rewritten),
     };
 
-    packs_segments = true;
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

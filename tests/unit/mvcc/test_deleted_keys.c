@@ -146,6 +146,5 @@ int main(void)
         cmocka_unit_test(no_key_is_skipped_at_any_revision),
     };
 
-    packs_segments = true;
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -8,11 +8,12 @@
 #include "common/mem.h"
 #include "mvcc/segment/inspect.h"
 #include "mvcc/transfer.h"
-#include "tests/unit/mvcc_fixture.h"
+#include "tests/unit/mvcc_samples.h"
+#include "tests/unit/old_segments.h"
 
-#define LONG_BYTES (256u << 10)
+#define LONG_BYTES LOG_START_BYTES
 #define LINES 1000u
-#define LINE_BYTES 8u
+#define LINE_BYTES LOG_LINE_BYTES
 
 static struct mvcc *s;
 
@@ -35,23 +36,6 @@ static void compact_at(mvcc_rev rev)
     mvcc_end(s);
     while (mvcc_trim(s, UINT32_MAX))
         ;
-}
-
-/* Appends lines, so that revision 2 + n has n lines after the first LONG_BYTES. */
-static void append_lines(unsigned lines, bool in_parts)
-{
-    struct buf value = {0};
-
-    memset(buf_reserve(&value, LONG_BYTES), 0, LONG_BYTES);
-    buf_commit(&value, LONG_BYTES);
-    write_key(buf_slice(&value), NULL);
-    for (unsigned i = 1; i <= lines; i++) {
-        struct patch p = {.offset = buf_len(&value)};
-        buf_printf(&value, "%07u\n", i);
-        p.bytes = slice_of(value.data + p.offset, LINE_BYTES);
-        write_key(buf_slice(&value), in_parts ? &p : NULL);
-    }
-    buf_fini(&value);
 }
 
 static void check_lines(mvcc_rev rev)
@@ -79,8 +63,7 @@ static void check_from(mvcc_rev rev)
 
 static void reopen_store(void)
 {
-    struct mvcc_options o = {
-        .dir = dir, .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .format = FORMAT_IF(packs_segments), .no_sync = true};
+    struct mvcc_options o = {.dir = dir, .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .no_sync = true};
 
     mvcc_close(s);
     assert_int_equal(mvcc_open(&o, &s, NULL), ST_OK);
@@ -91,7 +74,7 @@ static void begin(unsigned lines, bool in_parts)
     s = NULL;
     empty_dir(dir);
     reopen_store();
-    append_lines(lines, in_parts);
+    append_log(s, lines, in_parts);
 }
 
 static void on_found(void *arg, bool is_harmless, const char *text)
@@ -129,10 +112,7 @@ static void an_append_stores_only_the_new_line(void **state)
     (void)state;
     begin(LINES, true);
     mvcc_get_stats(s, &stats);
-    if (packs_segments)
-        assert_in_range(stats.memtable_bytes, LONG_BYTES, 2 * LONG_BYTES);
-    else
-        assert_in_range(stats.memtable_bytes, LONG_BYTES * (LINES * PATCH_STEP_BYTES / (LONG_BYTES + LINES * LINE_BYTES)), 20 * LONG_BYTES);
+    assert_in_range(stats.memtable_bytes, LONG_BYTES, 2 * LONG_BYTES);
     check_from(2);
     seal_all(s, "");
     mvcc_get_stats(s, &stats);
@@ -154,10 +134,7 @@ static void prepends_store_a_full_value_sooner(void **state)
     for (unsigned i = 0; i < 90; i++)
         write_key(slice_of_text(""), &p);
     mvcc_get_stats(s, &stats);
-    if (packs_segments) /* a shortcut moves the bytes once for all earlier deltas */
-        assert_in_range(stats.memtable_bytes, LONG_BYTES, 2 * LONG_BYTES);
-    else
-        assert_in_range(stats.memtable_bytes, 10 * LONG_BYTES, 20 * LONG_BYTES);
+    assert_in_range(stats.memtable_bytes, LONG_BYTES, 2 * LONG_BYTES); /* a shortcut moves the bytes once for all earlier deltas */
     mvcc_close(s);
 }
 
@@ -184,7 +161,7 @@ static void distant_extents_store_only_the_extents(void **state)
 }
 
 /* The compaction discards the bases of retained revisions before those bases are flushed. */
-static void a_base_is_dropped_once_its_dependents_are_full_values(void **state)
+static void an_unflushed_base_outlasts_its_compaction(void **state)
 {
     (void)state;
     begin(LINES, true);
@@ -215,7 +192,7 @@ static bool rewrite(void)
 }
 
 /* The compaction discards the bases of retained revisions after those bases are flushed. */
-static void segments_are_rewritten_without_compacted_bases(void **state)
+static void a_flushed_base_outlasts_its_compaction(void **state)
 {
     struct mvcc_stats stats;
 
@@ -225,7 +202,7 @@ static void segments_are_rewritten_without_compacted_bases(void **state)
     compact_at(990);
     write_key(slice_of_text("short"), NULL);
     seal_all(s, "");
-    assert_int_equal(rewrite(), !packs_segments); /* in that format all versions form one chain, which is kept */
+    assert_false(rewrite()); /* all versions form one chain, which is kept */
     mvcc_get_stats(s, &stats);
     assert_in_range(stats.disk_bytes, LONG_BYTES, 3 * LONG_BYTES);
     for (mvcc_rev rev = 990; rev < mvcc_revision(s); rev++)
@@ -250,7 +227,7 @@ static void the_hash_is_independent_of_how_a_value_is_stored(void **state)
     assert_int_equal(in_parts, whole);
 }
 
-/* ---- cluster version 4 and later ---- */
+/* ---- chains over several segments ---- */
 
 #define FILES 8u
 
@@ -466,9 +443,9 @@ static void send_to(struct mvcc_import *m, mvcc_rev upto)
     buf_fini(&b);
 }
 
-static struct mvcc_import *open_import(uint64_t memtable_bytes, bool links)
+static struct mvcc_import *open_import(uint64_t memtable_bytes)
 {
-    struct mvcc_options o = {.dir = copy, .memtable_bytes = memtable_bytes, .format = FORMAT_IF(links), .no_sync = true};
+    struct mvcc_options o = {.dir = copy, .memtable_bytes = memtable_bytes, .no_sync = true};
     struct mvcc_import *m;
 
     assert_int_equal(mvcc_import_open(&o, &m, NULL), ST_OK);
@@ -478,7 +455,7 @@ static struct mvcc_import *open_import(uint64_t memtable_bytes, bool links)
 static struct mvcc_import *begin_import(void)
 {
     empty_dir(copy);
-    return open_import(4096, true);
+    return open_import(4096);
 }
 
 /* Finishes the import and uses the copy as the store. */
@@ -639,15 +616,11 @@ static void compacted_bases_are_skipped_in_batches(void **state)
 /* Startup does not learn which records of the older format are deltas, so it would not keep the target of such a shortcut. */
 static void a_copy_has_no_shortcut_into_an_older_format(void **state)
 {
-    struct mvcc_import *m;
-
     (void)state;
-    begin(200, true);
     empty_dir(copy);
-    m = open_import(16 * (LONG_BYTES + 2048), false); /* the first segment has the value and some lines */
-    send_to(m, 40);
-    mvcc_import_free(m);
-    end_import(open_import(UINT64_MAX, true));
+    assert_true(old_segments_unpack("partial-copy", copy));
+    begin(200, true);
+    end_import(open_import(UINT64_MAX));
     compact_check_and_close(150);
 }
 
@@ -657,11 +630,9 @@ int main(void)
         cmocka_unit_test(an_append_stores_only_the_new_line),
         cmocka_unit_test(prepends_store_a_full_value_sooner),
         cmocka_unit_test(distant_extents_store_only_the_extents),
-        cmocka_unit_test(a_base_is_dropped_once_its_dependents_are_full_values),
-        cmocka_unit_test(segments_are_rewritten_without_compacted_bases),
+        cmocka_unit_test(an_unflushed_base_outlasts_its_compaction),
+        cmocka_unit_test(a_flushed_base_outlasts_its_compaction),
         cmocka_unit_test(the_hash_is_independent_of_how_a_value_is_stored),
-    };
-    const struct CMUnitTest linked[] = {
         cmocka_unit_test(interleaved_appends_store_only_the_new_lines),
         cmocka_unit_test(a_watch_receives_the_delta_however_it_is_stored),
         cmocka_unit_test(a_chain_is_kept_until_its_last_version_is_compacted),
@@ -675,8 +646,6 @@ int main(void)
         cmocka_unit_test(compacted_bases_are_skipped_in_batches),
         cmocka_unit_test(a_copy_has_no_shortcut_into_an_older_format),
     };
-    int failed = RUN_IN_EACH_FORMAT(tests);
 
-    packs_segments = true;
-    return failed + cmocka_run_group_tests(linked, set_up, tear_down);
+    return cmocka_run_group_tests(tests, set_up, tear_down);
 }

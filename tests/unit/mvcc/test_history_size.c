@@ -167,6 +167,5 @@ int main(void)
         cmocka_unit_test(scattered_deletes_leave_no_gaps_in_the_index),
     };
 
-    packs_segments = true;
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

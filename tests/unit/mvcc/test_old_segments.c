@@ -68,10 +68,57 @@ static void each_sample_equals_the_store_that_its_recipe_makes_today(void **stat
     assert_true(complete && sparse);
 }
 
+static void rewrite_all(struct mvcc *s)
+{
+    struct error error;
+
+    for (struct mvcc_rewrite *r; (r = mvcc_rewrite_begin(s));) {
+        for (bool is_whole = false; !is_whole;)
+            if (mvcc_rewrite_write(r, &is_whole, &error) != ST_OK)
+                fail_msg("%s", error.text);
+        mvcc_rewrite_end(s, r);
+        mvcc_rewrite_free(r);
+    }
+}
+
+/* These formats record no delta chains, so a compaction can end the base of a delta that is still alive. */
+static void old_deltas_survive_a_compaction_at_any_revision(void **state)
+{
+    struct rng rng = {.state = 2};
+    mvcc_rev last = 2;
+
+    (void)state;
+    for (mvcc_rev rev = 2; rev <= last; rev += tier_size(5, 1)) {
+        struct model m;
+        struct mvcc *s;
+        char text[32];
+        sample_unpack("deltas", &m);
+        s = open_compacted();
+        last = m.revision;
+        model_compact(&m, rev);
+        for (int i = 0; i < 10; i++) /* new deltas build on old ones */
+            model_draw(&m, &rng);
+        model_feed(&m, s);
+        while (mvcc_trim(s, UINT32_MAX) || mvcc_has_to_trim(s))
+            continue;
+        snprintf(text, sizeof text, "%lld", (long long)rev);
+        seal_all(s, text);
+        rewrite_all(s);
+        assert_int_equal(count_segments(s, SEGMENT_FORMAT_CHUNKED), s->segments.count);
+        mvcc_close(s);
+        s = open_compacted();
+        assert_int_equal(model_compare_history(&m, s, rev, m.revision), ST_OK);
+        model_compare(&m, s, &rng, 20);
+        mvcc_close(s);
+        model_fini(&m);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_sample_equals_the_store_that_its_recipe_makes_today),
+        cmocka_unit_test(old_deltas_survive_a_compaction_at_any_revision),
     };
 
     return cmocka_run_group_tests(tests, set_up, tear_down);

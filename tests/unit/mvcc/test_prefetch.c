@@ -251,7 +251,7 @@ static void all_segments_of_a_delta_chain_are_read(void **state)
             seal_all(s, "");
     }
     f = mvcc_prefetch_add(NULL, s, &q);
-    assert_int_equal(mvcc_prefetch_records(f), packs_segments ? 3 : 0);
+    assert_int_equal(mvcc_prefetch_records(f), 3);
     mvcc_prefetch_free(f);
     q.values = false;
     assert_null(mvcc_prefetch_add(NULL, s, &q));
@@ -269,5 +269,5 @@ int main(void)
     };
 
     assert_int_equal(setenv("TMPDIR", ".", 0), 0); /* data that exists only in memory is never read */
-    return RUN_IN_EACH_FORMAT(tests);
+    return cmocka_run_group_tests(tests, set_up, tear_down);
 }

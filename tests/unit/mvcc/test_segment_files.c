@@ -139,7 +139,7 @@ static void space_that_tdb_adds_but_does_not_use_is_released(void **state)
     unsigned key = 0;
 
     (void)state;
-    assert_int_equal(dbfile_create(&w, name_of(copy, 1, ".tdb"), 0, 0, false, true), 0);
+    assert_int_equal(dbfile_create(&w, name_of(copy, 1, ".tdb"), 0, 0, true), 0);
     assert_int_equal(dbfile_store(&w, slice_of(&key, sizeof key), value_of(0)), 0);
     assert_int_equal(dbfile_finish(&w), 0);
     assert_int_equal(stat(name_of(copy, 1, ".tdb"), &st), 0);
@@ -157,7 +157,7 @@ static void records_of_any_length_fit_without_padding(void **state)
     struct dbfile_writer w;
 
     (void)state;
-    assert_int_equal(dbfile_create(&w, name_of(copy, 1, ".tdb"), count, count * (count / 2 + 40ull), false, true), 0);
+    assert_int_equal(dbfile_create(&w, name_of(copy, 1, ".tdb"), count, count * (count / 2 + 40ull), true), 0);
     for (unsigned len = 0; len < count; len++)
         assert_int_equal(dbfile_store(&w, slice_of(&len, sizeof len), slice_of(value_of(0).data, len)), 0);
     assert_int_equal(w.grown_from, 0);
@@ -176,5 +176,5 @@ int main(void)
         cmocka_unit_test(records_of_any_length_fit_without_padding),
     };
 
-    return RUN_IN_EACH_FORMAT(tests);
+    return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -199,7 +199,7 @@ static void flush(void)
     assert_int_equal(mvcc_seal_end(s, begun, &index, &term, NULL), ST_OK);
 }
 
-/* Locates the record of revision 2 on disk. */
+/* Changes the value of revision 2, which is the first one in the segment. */
 static void corrupt(void)
 {
     char path[200], bytes_there[1 << 16], *found;
@@ -210,9 +210,9 @@ static void corrupt(void)
     f = fopen(path, "r+");
     assert_non_null(f);
     len = fread(bytes_there, 1, sizeof bytes_there, f);
-    found = memmem(bytes_there, len, "a" LINE, strlen("a" LINE));
+    found = memmem(bytes_there, len, LINE, strlen(LINE));
     assert_non_null(found);
-    assert_int_equal(fseek(f, found - bytes_there + 1, SEEK_SET), 0);
+    assert_int_equal(fseek(f, found - bytes_there, SEEK_SET), 0);
     fputc('A', f);
     assert_int_equal(fclose(f), 0);
 }
