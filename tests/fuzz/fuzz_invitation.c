@@ -44,10 +44,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     try_armor(slice_of(data, size));
     v = raftfs__invitation__unpack(&arena.allocator, size, data);
     if (v) {
-        v->ca_certificate = v->ca_key = v->mount_certificate = v->mount_key = v->member_certificate = v->member_key =
-            (char *)(uintptr_t)buf_text(&key);
-        if (*v->certificate)
-            v->certificate = v->key = v->ca_key;
+        v->ca_certificate = v->certificate = v->key = (char *)(uintptr_t)buf_text(&key);
         invitation_encode(v, &text);
         try_text(buf_slice(&text), &arena);
     }
