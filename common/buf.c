@@ -112,14 +112,3 @@ void buf_consume(struct buf *b, size_t len)
     if (b->start == b->end)
         b->start = b->end = 0;
 }
-
-size_t buf_take(struct buf *b, uint8_t **ret_data)
-{
-    size_t len = buf_len(b);
-
-    if (b->start && len)
-        memmove(b->data, b->data + b->start, len);
-    *ret_data = b->data;
-    *b = (struct buf){0};
-    return len;
-}

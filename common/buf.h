@@ -65,7 +65,5 @@ const char *buf_text(struct buf *b);
 
 /* Drop len bytes at the front; len <= buf_len. */
 void buf_consume(struct buf *b, size_t len);
-/* Give the memory away: the caller frees *ret_data; the buffer is empty after. */
-size_t buf_take(struct buf *b, uint8_t **ret_data);
 
 #endif

@@ -215,17 +215,16 @@ void call_orphan(struct grpc_call *call)
 
 /* ---- what nghttp2 asks for ---- */
 
-#define NV(name, value)                                                                                               \
-    {                                                                                                                  \
-        (uint8_t *)(uintptr_t)(name), (uint8_t *)(uintptr_t)(value), sizeof(name) - 1, sizeof(value) - 1,             \
-            NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE                                              \
+#define NV(name, value)                                                                                                                    \
+    {                                                                                                                                      \
+        (uint8_t *)(uintptr_t)(name), (uint8_t *)(uintptr_t)(value), sizeof(name) - 1, sizeof(value) - 1,                                  \
+            NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE                                                                   \
     }
 
 /* grpc-status and, for errors, grpc-message; returns how many. message holds the text until it is submitted. */
 static size_t status_headers(const struct grpc_call *call, nghttp2_nv *nv, struct buf *message)
 {
-    static const char numbers[][3] = {"0", "1",  "2",  "3",  "4",  "5",  "6",  "7", "8",
-                                      "9", "10", "11", "12", "13", "14", "15", "16"};
+    static const char numbers[][3] = {"0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12", "13", "14", "15", "16"};
     const char *number = numbers[status_grpc_code(call->status)];
 
     nv[0] = (nghttp2_nv)NV("grpc-status", "");
@@ -242,8 +241,8 @@ static size_t status_headers(const struct grpc_call *call, nghttp2_nv *nv, struc
 }
 
 /* How much data may the next frame carry? The bytes themselves are copied once, by call_send_data. */
-static ssize_t read_data(nghttp2_session *session, int32_t stream, uint8_t *bytes, size_t len, uint32_t *flags,
-                         nghttp2_data_source *source, void *arg)
+static ssize_t read_data(nghttp2_session *session, int32_t stream, uint8_t *bytes, size_t len, uint32_t *flags, nghttp2_data_source *source,
+                         void *arg)
 {
     struct grpc_call *call = source->ptr;
     size_t left = buf_len(&call->out), n = left < len ? left : len;
@@ -311,8 +310,8 @@ void call_output_consume(struct grpc_call *call, size_t len)
     }
 }
 
-int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *frame_head, size_t len,
-                   nghttp2_data_source *source, void *arg)
+int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *frame_head, size_t len, nghttp2_data_source *source,
+                   void *arg)
 {
     struct grpc_call *call = source->ptr;
     struct server_conn *sc = arg;
@@ -486,11 +485,6 @@ struct slice grpc_call_metadata(const struct grpc_call *call, const char *name)
 int64_t grpc_call_deadline_ns(const struct grpc_call *call)
 {
     return call->deadline_ns;
-}
-
-bool grpc_call_is_canceled(const struct grpc_call *call)
-{
-    return call->canceled;
 }
 
 bool grpc_call_is_full(struct grpc_call *call)

@@ -30,9 +30,9 @@ struct grpc_server;
 struct grpc_call;
 
 struct grpc_method {
-    const char *path;  /* "/etcdserverpb.KV/Range" */
-    bool client_streams; /* more than one request message: on_message is called for each, on_half_close at the end */
-    bool server_streams; /* one request, more than one answer; a method whose client streams may answer as often, too */
+    const char *path;       /* "/etcdserverpb.KV/Range" */
+    bool client_streams;    /* more than one request message: on_message is called for each, on_half_close at the end */
+    bool server_streams;    /* one request, more than one answer; a method whose client streams may answer as often, too */
     bool allows_restricted; /* it is also served on a restricted connection (net/tls/filter.h) */
     /* The (first) message. For a unary method: the request; the handler must finish the call now or later. */
     void (*on_message)(struct grpc_call *call, struct slice message, void *service_arg);
@@ -76,7 +76,7 @@ struct grpc_server_options {
     /* Measures what handlers keep without charging it, to find the connections that hold the most. Zeros: only charges count. */
     struct heap_counters heap;
     void (*grown_fn)(void *arg); /* A connection may hold more memory than before. It may call grpc_server_shed. May be NULL. */
-    unsigned conns_max;       /* others are told that there are too many */
+    unsigned conns_max;          /* others are told that there are too many */
     /* Of a connection: 0 is CONN_STREAMS_MAX, and one more is refused in words; or fewer, and clients are told to wait for a place. */
     uint32_t streams_max;
     int64_t ping_interval_ns; /* the least that clients leave between pings; 0: as they like */
@@ -170,7 +170,6 @@ struct slice grpc_call_metadata(const struct grpc_call *call, const char *name);
 
 /* grpc-timeout as an instant of loop_now_ns; INT64_MAX without one. */
 int64_t grpc_call_deadline_ns(const struct grpc_call *call);
-bool grpc_call_is_canceled(const struct grpc_call *call);
 
 /*
  * Room for one message of exactly len bytes in the call's output: write all of it before returning to the loop. It is sent

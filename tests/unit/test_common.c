@@ -62,7 +62,7 @@ static void what_is_interrupted_is_written_whole(void **state)
 static void a_buffer_is_a_queue_of_bytes(void **state)
 {
     struct rng rng = {.state = 3};
-    uint8_t *taken, in = 0, out = 0;
+    uint8_t in = 0, out = 0;
     struct buf b = {0};
 
     (void)state;
@@ -85,11 +85,7 @@ static void a_buffer_is_a_queue_of_bytes(void **state)
     }
     buf_append_text(&b, "end");
     assert_string_equal(buf_text(&b) + buf_len(&b) - 3, "end");
-    buf_consume(&b, buf_len(&b) - 3);
-    assert_int_equal(buf_take(&b, &taken), 3);
-    assert_memory_equal(taken, "end", 3);
-    assert_null(b.data);
-    free(taken);
+    buf_fini(&b);
 }
 
 static void a_buffer_grows_in_steps_and_then_stays_where_it_is(void **state)
