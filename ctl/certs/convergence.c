@@ -108,9 +108,7 @@ bool convergence_has_replaced_ca(const Raftfs__SignerRequest *request, const Raf
 
     if (response->rotation || !tls_get_key_id(slice_of_field(response->current_ca), id))
         return false;
-    if (request->n_cluster_ids)
-        return request->n_cluster_ids > 1 || strcmp(request->cluster_ids[0], id) != 0;
-    return request->n_trusted_ids && strcmp(request->trusted_ids[0], id) != 0; /* an older release reveals only the order */
+    return request->n_cluster_ids > 1 || (request->n_cluster_ids && strcmp(request->cluster_ids[0], id) != 0);
 }
 
 /* ---- the removed keys ---- */

@@ -63,16 +63,6 @@ def test_an_agent_without_unix_sockets_renews_through_a_local_name(calendar, mac
     b.run("grep 'no Unix sockets' agent.log")
 
 
-def test_the_agent_follows_members_that_have_no_watch(machines):
-    install(machines, "ab")
-    a, admin = machines["a"], machines["admin"]
-    for name in "ab":
-        machines[name].run(f"mount --bind {programs.peer('raftd-cd66bab')} /usr/local/bin/raftd")
-    a.run("raftctl init")
-    admin.run("ssh a raftctl invite web --mount-only | raftctl join\nssh a raftctl invite b 10.0.0.2 | ssh b raftctl join")
-    wait_for(admin, f"grep 10.0.0.2 {DEFAULTS}")
-
-
 def test_a_machine_cannot_exceed_the_lifetime_of_its_invitation(machines):
     _, b = set_up(machines, b=f"{MOUNT_ONLY} --lifetime 10d")
     assert "limited to 10d" in refusal(b, "raftctl renew --lifetime 11d")
@@ -99,7 +89,7 @@ def test_extra_names_survive_renewals_and_a_move(calendar, machines):
     b.run("ssh a raftctl invite b 10.0.0.2 --replica | raftctl join --san lb.example,10.0.0.9")
     assert "only mounts" in refusal(admin, "ssh a raftctl invite web --mount-only | raftctl join --san lb.example", 2)
     renew_all([a, b], lambda: calendar.skip(200 * DAY))
-    b.run(f"{programs.peer('raftctl-cd66bab')} renew\nip address add 10.0.0.5/24 dev eth0\nraftctl member move 10.0.0.5")
+    b.run(f"{programs.peer('raftctl-e79a464')} renew\nip address add 10.0.0.5/24 dev eth0\nraftctl member move 10.0.0.5")
     for machine in a, b:
         assert extra_names(machine) == ["DNS:lb.example", "IP Address:10.0.0.9"]
         machine.run("raftctl renew --san other.example\nraftctl renew\necho 127.0.0.1 other.example >>/etc/hosts")

@@ -112,7 +112,7 @@ def test_the_keys_of_a_removed_machine_stay_refused(machines):
     assert "used" in refusal(b, "raftctl join invitation")
     b.run(join)
     assert "revoked" in refusal(b, f"{get} --cert mount.pem --key mount.key")
-    a.run(f"{programs.peer('raftctl-d41f0b5')} user remove mount-web")  # leaves the keys, as an interrupted removal does
+    a.run("(set -a; . /etc/raftfs/raftctl.env; etcdctl user delete mount-web)")  # leaves the keys, as an interrupted removal does
     c.run(join)
     assert "revoked" in refusal(b, get)
 
@@ -244,14 +244,16 @@ def test_a_full_store_renews_a_member_but_not_a_former_one(machines):
 
 
 @pytest.mark.full
-def test_the_machines_and_invitations_of_the_previous_release_keep_working(machines):
+def test_the_machines_of_release_0_3_keep_working_but_not_its_invitations(machines):
     released = programs.peer("raftctl-d41f0b5")
     shells = a, b, admin = set_up(machines, released, b="10.0.0.2 --replica", admin=MOUNT_ONLY)
     old = read(a, "/etc/raftd/ca.pem")
     install(machines, "cd")
     a.run("systemctl start raftfs-signer")
     for name, arguments in ("c", "10.0.0.3"), ("d", MOUNT_ONLY):
-        machines[name].run(f"ssh a {released} invite {name} {arguments} | raftctl join")
+        a.run(f"{released} invite {name} {arguments} >invitation")
+        assert "raftctl invite again" in refusal(machines[name], "ssh a cat invitation | raftctl join")
+        machines[name].run(f"ssh a raftctl invite {name} {arguments} | raftctl join")
     assert "admin" in refusal(a, "raftctl rotate-ca --timeout 1s")
     for machine in shells:
         machine.run("systemctl start raftfs-renew")
@@ -264,7 +266,7 @@ def test_the_machines_and_invitations_of_the_previous_release_keep_working(machi
 
 
 @pytest.mark.full
-def test_an_expired_machine_of_the_previous_release_cannot_take_its_name_back(calendar, machines):
+def test_an_expired_machine_of_release_0_3_cannot_take_its_name_back(calendar, machines):
     released = programs.peer("raftctl-d41f0b5")
     a, b, c = set_up(machines, released, b=f"{MOUNT_ONLY} --days 1", c=f"{MOUNT_ONLY} --days 1")
     a.run(f"{released} user remove mount-b\nsystemctl start raftfs-signer")
@@ -275,13 +277,12 @@ def test_an_expired_machine_of_the_previous_release_cannot_take_its_name_back(ca
 
 
 @pytest.mark.full
-def test_a_rotation_stops_for_machines_of_the_previous_release_that_share_a_name(machines):
+def test_a_rotation_stops_for_machines_of_release_0_3_that_share_a_name(machines):
     released = programs.peer("raftctl-d41f0b5")
     (a,), b, c = set_up(machines), machines["b"], machines["c"]
     old = read(a, "/etc/raftd/ca.pem")
     for machine in b, c:
-        machine.run(f"ssh a {released} invite web {MOUNT_ONLY} | raftctl join\nraftctl renew")
-    c.run("systemctl stop raftfs-renew")
+        machine.run(f"ssh a {released} invite web {MOUNT_ONLY} | {released} join\nraftctl renew")
     assert "share a name: web;" in refusal(a, "raftctl rotate-ca")
     for machine, name in (c, "web2"), (b, "web1"):
         machine.run(f"ssh a raftctl invite {name} {MOUNT_ONLY} | raftctl join")
@@ -291,7 +292,7 @@ def test_a_rotation_stops_for_machines_of_the_previous_release_that_share_a_name
 
 
 @pytest.mark.full
-def test_a_voter_of_the_previous_release_renews_without_its_data(machines):
+def test_a_voter_of_release_0_3_renews_without_its_data(machines):
     (a,) = set_up(machines, programs.peer("raftctl-d41f0b5"))
     a.run(f"{POWER_OFF}\nmv /var/lib/raftd/member .\nraftctl renew --days 500 --timeout 1ms")
     a.run(f"openssl x509 -in /etc/raftd/member.pem -checkend {499 * DAY}")

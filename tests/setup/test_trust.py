@@ -49,7 +49,7 @@ def test_a_replica_that_missed_a_rotation_drops_the_old_ca_when_it_joins(machine
 
 
 @pytest.mark.full
-def test_status_names_a_machine_with_a_replaced_ca_until_its_upgrade(machines):
+def test_an_upgrade_drops_a_replaced_ca_that_has_no_lineage(machines):
     for name in "ab":
         machines[name].run(f"mount --bind {programs.peer('raftctl-8b91541')} /usr/local/bin/raftctl")
     upgrade = "umount -l /usr/local/bin/raftctl\nsystemctl restart raftfs-renew"
@@ -58,9 +58,8 @@ def test_status_names_a_machine_with_a_replaced_ca_until_its_upgrade(machines):
     miss_a_rotation(a, b)
     wait_for(a, OLD_ROOT)
     a.run(f"{upgrade}\nsystemctl restart raftfs-signer")
-    b.run("raftctl renew")
-    wait_for_problem(a, "replaced_ca_trusted", "b")
     b.run(upgrade)
+    wait_until("both have dropped it", lambda: all(old not in read(machine, CA) for machine in (a, b)))
     wait_for_problem(a, "replaced_ca_trusted", "")
     wait_for_problem(a, "removed_member_trusted", "")
     check_one_new_ca([a, b], old)

@@ -30,7 +30,6 @@
 #define RETRIES_PER_LIFETIME 20
 #define WATCHED_LIST_NS (60 * NS_PER_S)  /* a member that has fallen behind keeps the watch, but fails this linearizable read */
 #define UNWATCHED_LIST_NS (2 * NS_PER_S) /* while there is no watch, or the local member is out of use */
-#define UNWATCHED_REPORT_S 60            /* a member of 0.4.0 has no watch, so only a report reveals a rotation */
 
 struct task {
     bool is_wanted;
@@ -106,7 +105,7 @@ static void on_watch_end(void *arg, enum status st, struct slice message, struct
 
     (void)message, (void)text;
     a->watch = NULL;
-    if (st == ST_CANCELED || st == ST_UNKNOWN_METHOD)
+    if (st == ST_CANCELED)
         return;
     a->link.has_lost_leader = st == ST_NO_LEADER;
     task_retry(&a->list, &a->rng, PAUSE_MIN_NS);
@@ -240,7 +239,7 @@ static void notice_events(struct agent *a)
         a->list.is_wanted = true;
         a->list.backoff.due_ns = 0;
     }
-    if (is_due(a) || llabs(clock_wall_ns() / NS_PER_S - a->reported_s) >= (a->watch ? REPORT_INTERVAL_S : UNWATCHED_REPORT_S))
+    if (is_due(a) || llabs(clock_wall_ns() / NS_PER_S - a->reported_s) >= REPORT_INTERVAL_S)
         a->report.is_wanted = true;
     if (clock_monotonic_ns() - a->listed_ns >= (a->watch && !member_link_uses_fallback(&a->link) ? WATCHED_LIST_NS : UNWATCHED_LIST_NS))
         a->list.is_wanted = true;

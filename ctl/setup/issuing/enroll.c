@@ -23,7 +23,7 @@ struct enrollment {
     const Raftfs__SignerResponse *response;
 };
 
-static enum status install_ca(const struct enrollment *e, const char *key, struct error *ret_error)
+static enum status install_ca(const struct enrollment *e, struct error *ret_error)
 {
     bool is_member = e->role != ROLE_MOUNT_ONLY;
 
@@ -31,32 +31,8 @@ static enum status install_ca(const struct enrollment *e, const char *key, struc
     if (is_member && !e->local->has_data && (e->local->is_founding || !local_member_is(e->local, e->host)))
         RETURN_IF_ERROR(
             member_config_write(&(struct member_config){.host = e->host, .is_tiebreaker = e->role == ROLE_TIEBREAKER}, ret_error));
-    return authority_install(slice_of_text(e->invitation->ca_certificate), slice_of_text(key), is_member, ret_error);
+    return authority_install(slice_of_text(e->invitation->ca_certificate), slice_of_text(""), is_member, ret_error);
 }
-
-/* ---- an invitation of raftctl 0.3.0, which contains the keys ---- */
-
-static enum status install_pair(enum certificate_kind kind, const char *certificate, const char *key, struct error *ret_error)
-{
-    const struct credential_files *files = &credential_files[kind];
-
-    RETURN_IF_ERROR(machine_write(files->key, slice_of_text(key), files->key_access, ret_error));
-    return machine_write(files->certificate, slice_of_text(certificate), MACHINE_PUBLIC, ret_error);
-}
-
-static enum status install_contained_keys(const struct enrollment *e, struct error *ret_error)
-{
-    const Raftfs__Invitation *v = e->invitation;
-
-    RETURN_IF_ERROR(install_ca(e, e->role == ROLE_VOTER ? v->ca_key : "", ret_error));
-    if (e->role == ROLE_VOTER)
-        return credentials_certify_voter(e->host, LIFETIME_DEFAULT_S, ret_error);
-    if (e->role == ROLE_REPLICA)
-        RETURN_IF_ERROR(install_pair(KIND_MEMBER, v->member_certificate, v->member_key, ret_error));
-    return install_pair(KIND_MOUNT, v->mount_certificate, v->mount_key, ret_error);
-}
-
-/* ---- a single-use invitation ---- */
 
 enum key_choice {
     KEYS_NEW,
@@ -136,7 +112,7 @@ static enum status install_response(const struct enrollment *e, struct error *re
 {
     bool has_changed = false;
 
-    RETURN_IF_ERROR(install_ca(e, "", ret_error));
+    RETURN_IF_ERROR(install_ca(e, ret_error));
     if (e->role != ROLE_VOTER) { /* the machine may have been a voter before */
         RETURN_IF_ERROR(machine_remove(MACHINE_CA_KEY, ret_error));
         RETURN_IF_ERROR(machine_remove(MACHINE_NEXT_CA_KEY, ret_error));
@@ -190,5 +166,5 @@ enum status enroll(const Raftfs__Invitation *invitation, const struct host *host
     e.role = (enum machine_role)invitation->role;
     arena_init(&e.arena);
     RETURN_IF_ERROR(credentials_lock_aloud(&lock, ret_error));
-    return *invitation->certificate ? redeem(&e, ret_error) : install_contained_keys(&e, ret_error);
+    return redeem(&e, ret_error);
 }

@@ -60,14 +60,8 @@ static bool is_valid(const Raftfs__Invitation *v, struct host *ret_host)
         !invitation_is_valid_prefix(slice_of_text(v->prefix)) ||
         host_parse(v->name, is_mount_only ? NULL : v->address, ret_host, &ignored) != ST_OK)
         return false;
-    if (*v->certificate)
-        return v->role >= RAFTFS__INVITATION__ROLE__VOTER && v->role <= RAFTFS__INVITATION__ROLE__TIEBREAKER &&
-               tls_get_key_id(slice_of_text(v->ca_certificate), id) && is_key_pair(v->certificate, v->key);
-    if (v->role == RAFTFS__INVITATION__ROLE__VOTER)
-        return is_key_pair(v->ca_certificate, v->ca_key);
-    if (!tls_get_key_id(slice_of_text(v->ca_certificate), id) || !is_key_pair(v->mount_certificate, v->mount_key))
-        return false;
-    return is_mount_only || (v->role == RAFTFS__INVITATION__ROLE__REPLICA && is_key_pair(v->member_certificate, v->member_key));
+    return v->role >= RAFTFS__INVITATION__ROLE__VOTER && v->role <= RAFTFS__INVITATION__ROLE__TIEBREAKER &&
+           tls_get_key_id(slice_of_text(v->ca_certificate), id) && is_key_pair(v->certificate, v->key);
 }
 
 static bool strip_crc(struct slice bytes, struct slice *ret_message)
@@ -98,7 +92,8 @@ enum status invitation_decode(struct slice text, struct arena *arena, Raftfs__In
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s; pass the whole output of raftctl invite, with its BEGIN and END lines", problem);
     v = raftfs__invitation__unpack(&arena->allocator, message.len, message.data);
     if (!v || !is_valid(v, &host))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "the invitation is not valid for raftctl %s; install the members' release of raftfs",
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "the invitation is not valid for raftctl %s; install the members' release of raftfs, or run raftctl invite again",
                          PACKAGE_VERSION);
     *ret_invitation = v;
     *ret_host = host;

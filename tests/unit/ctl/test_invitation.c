@@ -18,8 +18,8 @@ static void make_invitation(const char *prefix, struct buf *out)
     v.address = (char[]){"10.0.0.2"};
     v.endpoints = (char[]){"https://10.0.0.1:2379"};
     v.prefix = (char *)(uintptr_t)prefix;
-    v.ca_certificate = (char *)(uintptr_t)buf_text(&certificate);
-    v.ca_key = (char *)(uintptr_t)buf_text(&key);
+    v.ca_certificate = v.certificate = (char *)(uintptr_t)buf_text(&certificate);
+    v.key = (char *)(uintptr_t)buf_text(&key);
     invitation_encode(&v, out);
     buf_fini(&certificate);
     buf_fini(&key);
