@@ -386,16 +386,6 @@ enum status removal_remove_member(struct client *c, const char *name_or_id, stru
 
 /* ---- users ---- */
 
-static bool was_withdrawn(struct client *c, const char *machine)
-{
-    struct error ignored;
-    CLEANUP(registry_fini) struct registry r = {0};
-    bool is_found = false;
-
-    registry_init(&r, c);
-    return registry_has_denied_keys(&r, machine, &is_found, &ignored) == ST_OK && is_found;
-}
-
 /* Denying the keys of a member could cost the quorum. */
 static enum status deny_unless_member(struct client *c, const char *machine, Raftfs__MachineRecord__Role role, struct error *ret_error)
 {
@@ -463,8 +453,6 @@ enum status removal_remove_user(struct client *c, const char *user, struct error
             return error_set(ret_error, st, "the certificates of %s may still be valid; repeat the command: %s", machine, inner.text);
         return ST_OK;
     }
-    if (was_withdrawn(c, machine)) /* scripts for release 0.3.0 run this command after raftctl member remove */
-        return ST_OK;
     if (st == ST_OK && uses_cluster_ca(c))
         removal_warn_of_unknown_keys(machine);
     return is_revoked ? ST_OK : st;

@@ -95,15 +95,6 @@ enum status registry_is_denied(struct registry *r, const char *key_id, bool *ret
     return ST_OK;
 }
 
-enum status registry_has_denied_keys(struct registry *r, const char *machine, bool *ret_has_keys, struct error *ret_error)
-{
-    RETURN_IF_ERROR(read_keys(r, REGISTRY_DENIED, NULL, ret_error));
-    *ret_has_keys = false;
-    for (size_t i = 0; i < r->read.count; i++)
-        *ret_has_keys |= slice_is(value_of(r->read.list[i]), machine);
-    return ST_OK;
-}
-
 static enum status has_machines(struct registry *r, bool *ret_has, struct error *ret_error)
 {
     struct key_range range = locate(r, REGISTRY_MACHINES, NULL);

@@ -35,7 +35,6 @@ void registry_fini(struct registry *r);
 enum status registry_get(struct registry *r, enum registry_table table, const char *name, void *ret_record,
                          struct error *ret_error) MUST_CHECK;
 enum status registry_is_denied(struct registry *r, const char *key_id, bool *ret_denied, struct error *ret_error) MUST_CHECK;
-enum status registry_has_denied_keys(struct registry *r, const char *machine, bool *ret_has_keys, struct error *ret_error) MUST_CHECK;
 
 /*
  * The keys of programs are not recorded, so the name of a removed user is denied instead. A rotation marks the denied names with its new CA

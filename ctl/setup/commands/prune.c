@@ -79,8 +79,9 @@ static enum status run_prune(struct command_call *call, struct error *ret_error)
                 s.spared_count, s.spared_count == 1 ? "" : "s");
     for (struct slice rest = buf_slice(&s.users); rest.len;) {
         const char *user = (const char *)slice_cut_at(&rest, 0).data;
-        if (!a->is_dry_run)
-            RETURN_IF_ERROR(removal_remove_user(call->client, user, ret_error));
+        enum status st = a->is_dry_run ? ST_OK : removal_remove_user(call->client, user, ret_error);
+        if (st != ST_USER_NOT_FOUND) /* another command may have removed the machine since the listing */
+            RETURN_IF_ERROR(st);
         admin_print("%s %s", a->is_dry_run ? "would remove" : "removed", user + strlen(CERT_USER_BEGIN));
     }
     return ST_OK;
