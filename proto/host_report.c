@@ -6,7 +6,6 @@
 #include "proto/json_fields.h"
 
 #define REPORT_FORMAT 3
-#define REPORT_FORMAT_0_5 2 /* releases 0.3.0 and 0.4.0 write none */
 
 static const char *const answer_names[] = {
     [ANSWER_NONE] = "none", [ANSWER_UNCHANGED] = "unchanged", [ANSWER_READY] = "ready", [ANSWER_REJECTED] = "rejected"};
@@ -61,7 +60,6 @@ void report_encode(const struct report *r, struct buf *out)
     fields_add_text(object, "dir", r->dir);
     add_file(object, r->file);
     fields_add_number(object, "revision", r->rev);
-    /* For readers of release 0.3.0, such a host has seen no revision. So it is pending: neither applied, nor a reason to roll back. */
     fields_add_number(object, "seen", r->is_modified || r->candidate ? 0 : r->seen_rev);
     if (r->is_modified)
         fields_add_number(object, "modified", r->seen_rev);
@@ -111,11 +109,10 @@ void report_encode(const struct report *r, struct buf *out)
     fields_finish(object, out);
 }
 
-/* Releases up to 0.6.0 write no name, and give the departure only at the start of their error. */
-static enum departure decode_departure(struct slice name, struct slice error)
+static enum departure decode_departure(struct slice name)
 {
     for (enum departure d = DEPARTURE_UNHEALTHY; d <= DEPARTURE_CUT_OFF; d++)
-        if (name.len ? slice_is(name, departures[d].name) : slice_has_prefix(error, slice_of_text(departures[d].error)))
+        if (slice_is(name, departures[d].name))
             return d;
     return DEPARTURE_NONE;
 }
@@ -145,20 +142,17 @@ bool report_decode(struct slice value, struct arena *arena, struct report *ret_r
                                   .harmful_rev = fields_number(object, "harmful"),
                                   .is_checking = fields_number(object, "checking") > 0,
                                   .awaits_health = fields_number(object, "awaits_health") > 0,
-                                  .is_old = fields_number(object, "format") < REPORT_FORMAT_0_5,
-                                  .lacks_rewind = fields_number(object, "format") < REPORT_FORMAT,
+                                  .needs_upgrade = fields_number(object, "format") < REPORT_FORMAT,
                                   .distrusts_own = fields_number(object, "distrusts") > 0,
                                   .verifies = fields_number(object, "verifies") > 0,
                                   .signed_parents = fields_number(object, "signed_parents"),
                                   .signer = fields_text(object, "signer", arena),
                                   .ticket_rev = fields_number(object, "ticket"),
                                   .health_error = fields_text(object, "health_error", arena)};
-    ret_report->installed_rev = ret_report->rev;
-    if (!ret_report->rev)
-        ret_report->installed_rev = ret_report->is_old ? -1 : fields_number(object, "installed");
+    ret_report->installed_rev = ret_report->rev ? ret_report->rev : fields_number(object, "installed");
     if (ret_report->is_modified)
         ret_report->seen_rev = fields_number(object, "modified");
-    ret_report->left = decode_departure(fields_text(object, "left", arena), ret_report->error);
+    ret_report->left = decode_departure(fields_text(object, "left", arena));
     health = fields_text(object, "health", arena);
     for (enum health h = HEALTH_OK; h <= HEALTH_FAILING; h++)
         if (slice_is(health, health_name(h)))
@@ -169,11 +163,6 @@ bool report_decode(struct slice value, struct arena *arena, struct report *ret_r
             ret_report->answer = a;
     fields_free(object);
     return true;
-}
-
-bool report_rejects_signed_checks(const struct report *r)
-{
-    return r->verifies && r->lacks_rewind;
 }
 
 bool report_has_seen(const struct report *r, const struct tree_version *wanted)

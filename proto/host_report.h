@@ -50,8 +50,7 @@ struct report {
     int64_t signed_parents; /* the number of directories above its own whose signature files it watches */
     struct slice signer;    /* of the version in its directory; empty: that was not verified */
     bool distrusts_own;     /* the host would not accept that version again */
-    bool lacks_rewind;      /* it was written by a release before 0.6.0, whose return only installs the store's tree */
-    bool is_old;            /* it was written by release 0.3.0 or 0.4.0 */
+    bool needs_upgrade;     /* the report has an older format, and lacks fields that a rollout relies on */
 };
 
 enum host_state { HOST_REJECTED, HOST_MODIFIED, HOST_MISSING, HOST_PENDING, HOST_APPLIED, HOST_STATE_COUNT };
@@ -65,8 +64,6 @@ void report_encode(const struct report *r, struct buf *out);
 /* Returns false if the value is not a report. The texts are allocated in the arena, and are safe to print. */
 bool report_decode(struct slice value, struct arena *arena, struct report *ret_report);
 
-/* Returns whether the host verifies and is of release 0.5.0, which knows no signatures for checks. */
-bool report_rejects_signed_checks(const struct report *r);
 /* Returns whether the host has processed the `wanted` state of the tree, or a later one. */
 bool report_has_seen(const struct report *r, const struct tree_version *wanted);
 /* Returns how far a host is with that state. */
@@ -76,7 +73,7 @@ const char *report_label(const struct report *r, enum host_state state);
 
 /* Returns the reason for a departure as a phrase. */
 const char *departure_reason(enum departure d);
-/* Returns the text with which the error of such a host starts. Publishers of release 0.6.0 recognize a departure by it. */
+/* Returns the text with which the error of such a host starts. */
 const char *departure_error(enum departure d);
 const char *health_name(enum health health);
 const char *host_state_name(enum host_state state);

@@ -134,7 +134,6 @@ enum status publish_check_commit(struct publish_checks *k, const struct listing 
     live = records_find_rev(&rs, rs.live_rev);
     if (!live || live->rev == compared_rev)
         return ST_OK;
-    RETURN_IF_ERROR(records_recover_acceptance(&rs, k->client, ret_error));
     source = find_live_source(&rs);
     last = source->commit.len ? source : find_last_commit(&rs);
     if (!last)

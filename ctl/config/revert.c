@@ -541,22 +541,6 @@ static enum status refuse_path(struct command_call *call, const char *word, stru
     return error_set(ret_error, ST_NOT_UNDERSTOOD, "\"%s\" is not a revision that can be reverted; %s", word, buf_text(&advice));
 }
 
-/* Scripts revert the store's current revision after a publication. After a staged commit, that is the revision of its record. */
-static enum status revert_commit_or_record(struct revert_request *q, const char *path, struct client *c, struct error *ret_error)
-{
-    CLEANUP(buf_fini) struct buf prefix = {0};
-    struct error ignored; /* the revert's own error stays */
-    bool follows = false;
-    enum status st = revert_run(q, c, ret_error);
-
-    if (st == ST_NOT_FOUND && !q->is_to && path_to_prefix(path, &prefix, &ignored) == ST_OK &&
-        records_follow_commit(c, buf_slice(&prefix), q->rev, &follows, &ignored) == ST_OK && follows) {
-        q->rev--;
-        st = revert_run(q, c, ret_error);
-    }
-    return st;
-}
-
 static enum status run_revert(struct command_call *call, struct error *ret_error)
 {
     const struct revert_conf *conf = call->conf;
@@ -589,7 +573,7 @@ static enum status run_revert(struct command_call *call, struct error *ret_error
     call->client->scope = q.key = buf_slice(&key);
     if (is_time)
         RETURN_IF_ERROR(revision_at_find(call->client, q.key, conf->to, &q.rev, ret_error));
-    return revert_commit_or_record(&q, path, call->client, ret_error);
+    return revert_run(&q, call->client, ret_error);
 }
 
 const struct command revert_command = {

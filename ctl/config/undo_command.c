@@ -410,7 +410,6 @@ static enum status undo(struct undoer *u, struct error *ret_error)
         const struct revert_request q = request_of(u);
         return undo_edits(&q, u->path, u->client, ret_error);
     }
-    RETURN_IF_ERROR(records_recover_acceptance(&u->records, u->client, ret_error));
     u->live = records_live_change(&u->records);
     lock_warn_of_waiters(u->client, u->prefix);
     RETURN_IF_ERROR(stop_rollout(u, &is_running, ret_error));

@@ -96,7 +96,7 @@ export function plannedVersionOf(planValue) {
 export function wavesOf(planValue, progressValue, tree) {
   const [plan, progress] = [fieldsOf(planValue), fieldsOf(progressValue)];
   if (!whole(plan.chunks) || BigInt(whole(plan.changed)) !== tree.changed || BigInt(whole(plan.keys)) !== tree.keys) return null;
-  if (plan.cluster && plan.cluster !== tree.cluster) return null; // both are rounded alike
+  if (plan.cluster !== tree.cluster) return null; // both are rounded alike
   const [wave, count, admitted, hosts, soakEnd] = ["wave", "waves", "admitted", "hosts", "soak_end"].map((name) => whole(progress[name]));
   return { by: words(plan.by), what: words(plan.what), isCheckOnly: whole(plan.check_only) > 0, wave, count, admitted, hosts, soakEnd };
 }

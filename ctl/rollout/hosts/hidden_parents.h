@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Finds out what matters to a change in the parent directories that the user may not read. raftd lets a writer below a directory count
- * some of its keys (doc/formats/reserved-keys.md). etcd and raftd before 0.6.0 do not. The calls block.
+ * some of its keys (doc/formats/reserved-keys.md). etcd does not. The calls block.
  */
 #ifndef CTL_ROLLOUT_HOSTS_HIDDEN_PARENTS_H
 #define CTL_ROLLOUT_HOSTS_HIDDEN_PARENTS_H

@@ -102,7 +102,7 @@ static bool needs_user(const struct host *h)
     return slice_strip_prefix(&machine, slice_of_text(CERT_USER_BEGIN)) && !slice_equal(machine, slice_cut_at(&name, ':'));
 }
 
-/* Without health commands, signatures and such machines, the table has the columns of release 0.3.0. */
+/* Without health commands, signatures and such machines, the table has only the basic columns, which scripts rely on. */
 void overview_table(const struct overview *o, bool is_json, struct buf *out)
 {
     struct table_column columns[] = {

@@ -83,8 +83,8 @@ static size_t wave_size(const struct waves *w, size_t wave, const struct group *
 
 /* ---- admitting ---- */
 
-/* The best proof goes first. An old sync cannot say whether its files change, and a host without a health command sees less. */
-enum rank { RANK_CANARY, RANK_HEALTHY, RANK_HEALTHY_OLD, RANK_UNCHECKED, RANK_UNCHECKED_OLD, RANK_UNHEALTHY, RANK_COUNT };
+/* The best proof goes first. A host without a health command sees less. */
+enum rank { RANK_CANARY, RANK_HEALTHY, RANK_UNCHECKED, RANK_UNHEALTHY, RANK_COUNT };
 
 static enum rank rank_of(const struct participant *p)
 {
@@ -92,9 +92,7 @@ static enum rank rank_of(const struct participant *p)
 
     if (p->is_canary || !participant_is_well(p))
         return p->is_canary ? RANK_CANARY : RANK_UNHEALTHY;
-    if (r->health == HEALTH_OK || r->awaits_health)
-        return r->is_old ? RANK_HEALTHY_OLD : RANK_HEALTHY;
-    return r->is_old ? RANK_UNCHECKED_OLD : RANK_UNCHECKED;
+    return r->health == HEALTH_OK || r->awaits_health ? RANK_HEALTHY : RANK_UNCHECKED;
 }
 
 /* Admits all canaries, and then other hosts up to the size of the wave. Returns whether it admitted any. */
@@ -169,7 +167,7 @@ static void call_roll(struct waves *w, bool calls_all)
     for (struct participant *p = w->hosts; p < w->hosts + w->count; p++)
         if (p->role == ROLE_ADMITTED)
             p->due = TICKET_ADMITTED;
-        else if ((p->role == ROLE_WAITING || p->role == ROLE_UNCHANGED) && p->seen && !p->seen->report.is_old &&
+        else if ((p->role == ROLE_WAITING || p->role == ROLE_UNCHANGED) && p->seen &&
                  (calls_all || p->seen->report.health != HEALTH_UNKNOWN))
             p->due = TICKET_PREPARE;
 }

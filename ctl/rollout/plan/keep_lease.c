@@ -29,11 +29,9 @@ static enum status read_name(struct store_view *v, const Mvccpb__KeyValue **ret_
     return ST_OK;
 }
 
-/* Reads the name back, because a store from an early release records authors only after it has raised its cluster version. */
 static enum status create(struct client *c, struct error *ret_error)
 {
     CLEANUP(buf_fini) struct buf request = {0};
-    int64_t rev = 0;
     enum status st;
 
     wire_int(&request, PB_LEASE_GRANT_TTL, ENDLESS_TTL_S);
@@ -43,13 +41,7 @@ static enum status create(struct client *c, struct error *ret_error)
         return st;
     buf_clear(&request);
     txn_put(&request, TXN_THEN, KEEP_LEASE_KEY, slice_of(NULL, 0), lease_id(c));
-    RETURN_IF_ERROR(rpc_send(c, RPC_TXN, buf_slice(&request), ret_error));
-    RETURN_IF_ERROR(keep_lease_read(c, 0, &rev, ret_error));
-    if (!rev)
-        return error_set(ret_error, ST_UNREACHABLE,
-                         "the cluster version is too old to let hosts keep their files; repeat the command with --keep-host-files=false, "
-                         "or after you have removed ETCD_HOLD_CLUSTER_VERSION and restarted raftd");
-    return ST_OK;
+    return rpc_send(c, RPC_TXN, buf_slice(&request), ret_error);
 }
 
 enum status keep_lease_set(struct client *c, bool keeps, struct error *ret_error)

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The lock with which publishers that wait for hosts take turns. It covers a directory, and those above and below it. On etcd and
- * raftd before 0.6.0, the user must be allowed to read those. Of two overlapping locks, the older one holds. It stops no write.
- * The calls block.
+ * The lock with which publishers that wait for hosts take turns. It covers a directory, and those above and below it. On etcd, the
+ * user must be allowed to read those. Of two overlapping locks, the older one holds. It stops no write. The calls block.
  */
 #ifndef CTL_ROLLOUT_PLAN_LOCK_H
 #define CTL_ROLLOUT_PLAN_LOCK_H

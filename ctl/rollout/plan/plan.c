@@ -171,7 +171,7 @@ bool plan_is_current(const struct plan *p, const struct listing *tree)
 {
     const struct tree_version *v = &tree->version;
 
-    if (!p->id || (p->cluster_id && p->cluster_id != v->cluster_id))
+    if (!p->id || p->cluster_id != v->cluster_id)
         return false;
     if (p->changed_rev == v->changed_rev && p->key_count == v->key_count)
         return true;

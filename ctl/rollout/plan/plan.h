@@ -32,7 +32,7 @@ struct plan {
     int64_t chunk_count;
     int64_t changed_rev, key_count; /* of the tree that the changes apply to */
     uint64_t tree_hash;             /* of that tree, by editor_files_hash_others; 0: release 0.7.0 or earlier wrote the plan */
-    uint64_t cluster_id;            /* 0: release 0.5.0 or earlier wrote the plan */
+    uint64_t cluster_id;            /* the plan has no effect in another cluster, as after a restore */
     int64_t hold_s;                 /* the TTL of the lease, and how long a host runs the candidate without the store */
     bool is_check_only;             /* no host will be admitted */
 };

@@ -70,8 +70,6 @@ enum status accepted_find_live_rev(struct records *rs, struct client *c, accepte
     const struct record *live = records_find_rev(rs, rs->live_rev);
     bool is_last_change = live && live->rev == rs->last_rev;
 
-    if (is_last_change)
-        RETURN_IF_ERROR(records_recover_acceptance(rs, c, ret_error));
     if (is_last_change && live->accepts_edits)
         return find_last_edit(live, c, rs->prefix, hosts_fn(c, rs->prefix), ret_rev, ret_error);
     *ret_rev = rs->live_rev;

@@ -149,21 +149,6 @@ enum status records_read(struct records *rs, struct client *c, struct slice pref
     return rs->is_denied ? ST_OK : st;
 }
 
-enum status records_recover_acceptance(struct records *rs, struct client *c, struct error *ret_error)
-{
-    struct record *live = records_find_rev(rs, rs->live_rev);
-    const struct record *original;
-    CLEANUP(records_fini) struct records then = {0};
-    enum status st;
-
-    if (!live || live->accepts_edits || rs->key_rev <= live->rev)
-        return ST_OK;
-    st = records_read(&then, c, rs->prefix, live->rev, ret_error);
-    original = records_find_rev(&then, live->rev);
-    live->accepts_edits = original && original->accepts_edits;
-    return st == ST_COMPACTED ? ST_OK : st;
-}
-
 /* ---- later publications ---- */
 
 void records_require_unchanged(struct slice prefix, int64_t rev, struct changes *ch)
@@ -183,8 +168,6 @@ static enum status check_successor(const struct successor_query *q, struct clien
     bool has_returned;
 
     RETURN_IF_ERROR(records_read(&rs, c, directory, 0, ret_error));
-    if (q->skips_accepted_edits && rs.live_rev > q->rev)
-        RETURN_IF_ERROR(records_recover_acceptance(&rs, c, ret_error));
     has_returned = q->rollback && rs.live_rev < q->rev && records_find_rev(&rs, q->rev) && records_find_rev(&rs, rs.last_rev);
     live = records_find_rev(&rs, rs.live_rev);
     changed_rev = q->skips_accepted_edits && live && live->accepts_edits ? live->before_rev : rs.live_rev;
@@ -212,37 +195,6 @@ enum status records_find_successor(const struct successor_query *q, struct clien
             (directory.len < q->prefix.len || !q->concerns_fn || q->concerns_fn(q->arg, directory)))
             RETURN_IF_ERROR(check_successor(q, c, directory, &rev, ret_directory, ret_error));
     *ret_rev = rev;
-    return ST_OK;
-}
-
-/* Returns true if the key cannot be read. */
-static bool was_written_at(struct client *c, struct slice key, int64_t rev)
-{
-    CLEANUP(key_set_fini) struct key_set k = {0};
-    struct error ignored;
-
-    key_set_init(&k);
-    k.rev = rev;
-    return key_set_read(&k, c, key, NO_END, &ignored) != ST_OK || (k.count && k.list[0]->mod_revision == rev);
-}
-
-enum status records_follow_commit(struct client *c, struct slice prefix, int64_t rev, bool *ret_follows, struct error *ret_error)
-{
-    struct slice directory;
-    CLEANUP(key_set_fini) struct key_set k = {0};
-    bool follows = false;
-
-    key_set_init(&k);
-    k.rev = rev;
-    RETURN_IF_ERROR(plan_list_overlapping(&k, c, prefix, PART_RECORDS, ret_error));
-    for (size_t i = 0; i < k.count; i++) {
-        CLEANUP(records_fini) struct records rs = {0};
-        if (k.list[i]->mod_revision != rev || !plan_key_parse(key_of(k.list[i]), PART_RECORDS, &directory))
-            continue;
-        RETURN_IF_ERROR(records_read(&rs, c, directory, rev, ret_error));
-        follows = rs.count && rs.list[rs.count - 1].rev == rev - 1 && !was_written_at(c, key_of(k.list[i]), rev - 1);
-    }
-    *ret_follows = follows;
     return ST_OK;
 }
 

@@ -14,8 +14,6 @@
  * deadline of --confirm, and the last change by a raftctl before 0.7.0. Call records_fini even after a failure.
  */
 enum status records_read(struct records *rs, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error) MUST_CHECK;
-/* Restores accepts_edits of the live record from the history, because raftctl 0.7.0 drops it when it rewrites the records. */
-enum status records_recover_acceptance(struct records *rs, struct client *c, struct error *ret_error) MUST_CHECK;
 /* Finds out whether the publisher of a record still had its lock when the records were read. */
 enum status records_has_publisher(struct records *rs, const struct record *r, struct client *c, bool *ret_is_alive,
                                   struct error *ret_error) MUST_CHECK;
@@ -35,9 +33,6 @@ struct successor_query {
 };
 enum status records_find_successor(const struct successor_query *q, struct client *c, int64_t *ret_rev, struct buf *ret_directory,
                                    struct error *ret_error) MUST_CHECK;
-/* Finds out whether `rev` has only recorded the staged commit just before it, for a directory at, above or below `prefix`. */
-enum status records_follow_commit(struct client *c, struct slice prefix, int64_t rev, bool *ret_follows,
-                                  struct error *ret_error) MUST_CHECK;
 /* Makes the changes fail if the records of the directory were written after `rev`. */
 void records_require_unchanged(struct slice prefix, int64_t rev, struct changes *ch);
 

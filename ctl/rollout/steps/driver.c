@@ -201,7 +201,6 @@ static void take_ticket(struct participant *p, struct ticket t)
         return;
     p->role = t.kind == TICKET_ADMITTED ? ROLE_ADMITTED : ROLE_FAILED;
     p->is_exposed = true;
-    p->before = p->before == WAS_MISSING ? WAS_HEALTHY : p->before; /* release 0.4.0 stores no conditions */
     p->ticket_rev = t.rev;
     p->admitted_rev = p->site->plan_id;
 }

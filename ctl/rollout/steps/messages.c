@@ -84,20 +84,36 @@ void narrate_hidden_hosts(const struct narrator *n, struct buf *out)
     escape_shell_word(buf_slice(&key), out);
 }
 
+static bool needs_upgrade(const struct participant *p)
+{
+    return p->seen && p->seen->is_alive && p->seen->report.needs_upgrade;
+}
+
+/* It does not set is_named, because a failure of such a host must still be reported. */
+void narrate_upgrades(struct narrator *n)
+{
+    if (n->has_named_upgrades)
+        return;
+    n->has_named_upgrades = true;
+    for (const struct participant *p = n->roster->hosts; p < n->roster->hosts + n->roster->count; p++)
+        if (needs_upgrade(p))
+            narrate_line(n, "not covered", p, "runs a raftctl before 0.6.0; upgrade it");
+}
+
 void narrate_gaps(struct narrator *n, bool has_waves)
 {
     const struct roster *r = n->roster;
     CLEANUP(buf_fini) struct buf hidden = {0};
 
+    narrate_upgrades(n);
     for (struct participant *p = r->hosts; p < r->hosts + r->count; p++) {
         p->is_named = p->before == WAS_MISSING;
         if (p->is_named)
             narrate_line(n, "not covered", p, "is missing, and is skipped");
-        else if (has_waves && p->role == ROLE_BYSTANDER)
+        else if (has_waves && p->role == ROLE_BYSTANDER && !needs_upgrade(p))
             narrate_line(n, "not in the waves", p,
-                         roster_is_parent(r, p->site)
-                             ? "syncs a parent directory; it gets the change when that is published"
-                             : "runs raftctl 0.3.0, or may not read the plan; it gets the change when that is published");
+                         roster_is_parent(r, p->site) ? "syncs a parent directory; it gets the change when that is published"
+                                                      : "may not read the plan; it gets the change when that is published");
     }
     status_line_end(&n->line);
     if (r->hidden_hosts.len) {
@@ -108,52 +124,27 @@ void narrate_gaps(struct narrator *n, bool has_waves)
     }
 }
 
-enum weakness { WEAK_0_3, WEAK_0_4, WEAK_NO_HEALTH, WEAK_0_5_FIRST, WEAK_0_5 };
-
-static bool has_weakness(const struct participant *p, enum weakness w)
+static bool lacks_health_command(const struct participant *p)
 {
-    const struct report *r = p->seen && p->seen->is_alive ? &p->seen->report : NULL;
-
-    if (!r || w == WEAK_0_5)
-        return r && r->lacks_rewind;
-    if (r->is_old)
-        return w == (r->joins_waves || r->health != HEALTH_UNKNOWN ? WEAK_0_4 : WEAK_0_3);
-    return r->health == HEALTH_UNKNOWN && !r->awaits_health && w == (r->lacks_rewind && !r->rev ? WEAK_0_5_FIRST : WEAK_NO_HEALTH);
+    if (!p->seen || !p->seen->is_alive || needs_upgrade(p))
+        return false;
+    return p->seen->report.health == HEALTH_UNKNOWN && !p->seen->report.awaits_health;
 }
 
-static void note_hosts(const struct narrator *n, enum weakness w, const char *text)
+void narrate_weaknesses(struct narrator *n)
 {
     CLEANUP(buf_fini) struct buf names = {0};
     size_t count = 0;
 
     for (const struct participant *p = n->roster->hosts; p < n->roster->hosts + n->roster->count; p++)
-        if (has_weakness(p, w) && count++ < NAMES_MAX) {
+        if (lacks_health_command(p) && count++ < NAMES_MAX) {
             buf_append_text(&names, count > 1 ? ", " : "");
             escape_name(p->name, &names);
         }
     if (count > NAMES_MAX)
         buf_printf(&names, " and %zu more", count - NAMES_MAX);
     if (count)
-        fprintf(stderr, "note: %s: %s\n", text, buf_text(&names));
-}
-
-void narrate_weaknesses(struct narrator *n, bool has_waves)
-{
-    const char *const texts[] = {
-        [WEAK_0_3] = "raftctl 0.3.0 reports no health, and undoes a rollback whose reload fails",
-        [WEAK_0_4] = has_waves ? "raftctl 0.4.0 does not check the change in advance, counts as proof even if its files stay the same, "
-                                 "and undoes a return whose reload fails"
-                               : "raftctl 0.4.0 reports its health before a reload has settled, and undoes a rollback whose reload fails",
-        [WEAK_NO_HEALTH] = "without a health command, a host proves only its check and its reload",
-        [WEAK_0_5_FIRST] = "before its first version, raftctl 0.5.0 does not say whether it has a health command"};
-
-    for (enum weakness w = WEAK_0_3; w <= WEAK_0_5_FIRST; w++)
-        note_hosts(n, w, texts[w]);
-}
-
-void narrate_lost_originals(struct narrator *n)
-{
-    note_hosts(n, WEAK_0_5, "after a failure, a raftctl before 0.6.0 does not bring back the files that --force has replaced");
+        fprintf(stderr, "note: without a health command, a host proves only its check and its reload: %s\n", buf_text(&names));
 }
 
 /* ---- during and after it ---- */
@@ -258,11 +249,7 @@ size_t narrate_return(struct narrator *n, int64_t published_rev, int64_t rollbac
 
 static const char *explain_unchecked(const struct narrator *n, const struct participant *p)
 {
-    if (roster_is_parent(n->roster, p->site))
-        return "syncs a parent directory";
-    if (p->seen && report_rejects_signed_checks(&p->seen->report) && p->seen->report.joins_waves)
-        return "runs raftctl 0.5.0, which cannot verify a signature for --check-only; upgrade it";
-    return "runs a raftctl before 0.5.0, or may not read the plan";
+    return roster_is_parent(n->roster, p->site) ? "syncs a parent directory" : "may not read the plan";
 }
 
 void narrate_answers(struct narrator *n)
@@ -275,7 +262,7 @@ void narrate_answers(struct narrator *n)
         changed += is_changed;
         rejecting += is_rejecting;
         unchanged += p->role == ROLE_UNCHANGED;
-        if (!p->is_named && participant_is_judged(p) && !p->ticket_rev)
+        if (!p->is_named && participant_is_judged(p) && !p->ticket_rev && !needs_upgrade(p))
             narrate_line(n, "not covered", p, explain_unchecked(n, p));
         if (!is_changed && !is_rejecting)
             continue;

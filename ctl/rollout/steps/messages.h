@@ -11,6 +11,7 @@ struct narrator {
     const struct roster *roster;
     bool is_revert;          /* a host that fails is reported, and does not end the wait */
     struct status_line line; /* is erased before each message */
+    bool has_named_upgrades;
 };
 
 /* Appends "host NAME", and its synced path if that is not the published directory. */
@@ -22,12 +23,12 @@ void narrate_line(struct narrator *n, const char *label, const struct participan
 
 /* Appends the hosts of roster.hidden_hosts, why they are hidden, and the command that shows them. */
 void narrate_hidden_hosts(const struct narrator *n, struct buf *out);
-/* Names the hosts that are missing, and with has_waves those that the waves cannot reach. */
+/* Names the hosts whose release is too old for a rollout. Only the first call prints. */
+void narrate_upgrades(struct narrator *n);
+/* Calls narrate_upgrades. Also names the hosts that are missing, and with has_waves those that the waves cannot reach. */
 void narrate_gaps(struct narrator *n, bool has_waves);
-/* Says which hosts prove less than others: old syncs, and those without a health command. */
-void narrate_weaknesses(struct narrator *n, bool has_waves);
-/* Names the hosts whose release does not bring back what sync --force has replaced. Their reports do not show that option. */
-void narrate_lost_originals(struct narrator *n);
+/* Names the hosts that prove less than others, because they have no health command. */
+void narrate_weaknesses(struct narrator *n);
 /* Names the hosts that have turned out not to be covered since the last call. */
 void narrate_losses(struct narrator *n);
 /* Names the hosts that have failed in the waves, because the publication reaches them too. */

@@ -382,8 +382,8 @@ static enum status poll_verdict(void *arg, struct poll_round *p, struct error *r
 }
 
 /*
- * Since release 0.3.0, --wait succeeds only if no host of the directory itself is missing or modified. A host whose files stay
- * the same is not repaired, so it may stay modified.
+ * --wait succeeds only if no host of the directory itself is missing or modified. A host whose files stay the same is not
+ * repaired, so it may stay modified.
  */
 static enum status conclude(struct rollout *r, struct error *ret_error)
 {

@@ -83,7 +83,7 @@ static void describe_local_changes(const struct preview *v, const struct roster 
             continue;
         if (count++ < HOSTS_NAMED_MAX)
             append_host(v, r, p, out);
-        if (!example && !p->seen->report.lacks_rewind) /* an older sync may keep no copy */
+        if (!example)
             example = &p->seen->report;
     }
     if (count > HOSTS_NAMED_MAX)

@@ -67,7 +67,7 @@ static bool has_same_candidate(const struct plan *own, const struct plan *p)
     return p->digest.len && own->digest.len && (slice_equal(p->digest, own->digest) || slice_equal(p->files_digest, own->files_digest));
 }
 
-/* A plan is in the way even without a lock: its publisher may have died, or be of release 0.4.0. */
+/* A plan is in the way even without a lock: its publisher may have died. */
 static enum status try_turn(struct turn *t, struct error *ret_error)
 {
     struct rollout *r = t->rollout;
@@ -115,13 +115,13 @@ static enum status poll_turn(void *arg, struct poll_round *p, struct error *ret_
     return ST_OK;
 }
 
-/* Since release 0.3.0, --wait needs no more than the permissions of a publication, which on etcd do not include the lock. */
+/* --wait needs no more than the permissions of a publication, which on etcd do not include the lock. */
 static enum status go_without_lock(struct rollout *r, struct error *ret_error)
 {
     if (r->options->mode != ROLLOUT_WAIT)
         return error_set(ret_error, ST_PERMISSION_DENIED,
-                         "permission denied for the plan. --waves and --check-only need write permission on all of PATH and, with "
-                         "authentication, raftd 0.3.0 or later, or on etcd the grant under USERS in raftfs(8)");
+                         "permission denied for the plan. --waves and --check-only need write permission on all of PATH, and on etcd also "
+                         "the grant under USERS in raftfs(8)");
     r->is_lock_denied = true;
     fputs("note: this user may not take the lock of the directory, so publishers do not wait for each other\n", stderr);
     return ST_OK;
@@ -268,9 +268,7 @@ static bool can_take_part(const struct rollout *r, const struct participant *p)
 {
     if (p->before == WAS_MISSING || roster_is_parent(&r->roster, p->site))
         return false;
-    if (p->seen && report_rejects_signed_checks(&p->seen->report) && r->options->mode == ROLLOUT_CHECK && r->options->is_signed)
-        return false;
-    return !p->seen || (p->seen->report.joins_waves && !(p->seen->report.is_old && r->options->mode == ROLLOUT_CHECK));
+    return !p->seen || (p->seen->report.joins_waves && !p->seen->report.needs_upgrade);
 }
 
 /* A canary that the change does not concern is passed over, so that one command line serves for all changes. */
@@ -304,15 +302,14 @@ static enum status assign_roles(struct rollout *r, bool is_resumed, struct error
         RETURN_IF_ERROR(mark_canary(r, slice_cut_at(&rest, 0), is_resumed, ret_error));
     narrate_gaps(&r->narrator, has_waves);
     if (has_waves)
-        narrate_weaknesses(&r->narrator, true);
+        narrate_weaknesses(&r->narrator);
     if (has_any)
         return ST_OK;
     if (roster_is_parent(&r->roster, r->roster.hosts[r->roster.count - 1].site)) /* the hosts of the parents come first */
         return fail_with_parent_hosts(r, r->roster.hosts[r->roster.count - 1].site->prefix, ret_error);
     return error_set(ret_error, ST_NOT_FOUND,
                      has_waves ? "no host can prove the change, so nothing was published; upgrade or start one, or use --wait"
-                               : "no host can check the change; that needs raftctl 0.5.0 on a host that syncs PATH or a part of it, "
-                                 "and 0.6.0 if that host verifies signatures");
+                               : "no host can check the change; upgrade or start one that syncs PATH or a part of it");
 }
 
 struct saving {
@@ -651,7 +648,7 @@ enum status rollout_conclude(struct rollout *r, struct error *ret_error)
     if (!r->driver.plan.id)
         narrate_gaps(&r->narrator, false);
     if (!r->driver.plan.id && r->publication.is_saved)
-        narrate_weaknesses(&r->narrator, false);
+        narrate_weaknesses(&r->narrator);
     narrate_second_attempts(&r->narrator);
     return outcome_judge(r, ret_error);
 }

@@ -13,25 +13,18 @@
 /* Returns NULL if there is none. The rule for signatures is that of trust_check_return in sync. */
 static const char *find_obstacle(const struct report *r, bool has_trial)
 {
-    if (!r->lacks_rewind && (!r->distrusts_own || (has_trial && !r->signer.len)))
+    if (!r->distrusts_own || (has_trial && !r->signer.len))
         return NULL;
-    if (!r->lacks_rewind)
-        return r->signer.len
-                   ? "no longer accepts the signature of its version, so it would keep a failed change; "
-                     "first publish the current files with an allowed key"
-                   : "verifies signatures and runs an unsigned version, so it would keep a failed change; --confirm lets it return";
-    if (r->is_modified)
-        return "has local changes, which a raftctl before 0.6.0 does not bring back; save them, or upgrade it";
-    if (r->error.len || !r->rev)
-        return "does not run the current version, so a raftctl before 0.6.0 would keep a failed change; upgrade it";
-    return r->verifies ? "runs a raftctl before 0.6.0, which does not say whether it still accepts the current signature; upgrade it"
-                       : NULL;
+    return r->signer.len ? "no longer accepts the signature of its version, so it would keep a failed change; "
+                           "first publish the current files with an allowed key"
+                         : "verifies signatures and runs an unsigned version, so it would keep a failed change; --confirm lets it return";
 }
 
 static void check_hosts(struct narrator *n, bool has_trial)
 {
     size_t count = 0;
 
+    narrate_upgrades(n);
     for (struct participant *p = n->roster->hosts; p < n->roster->hosts + n->roster->count; p++) {
         const struct report *r = p->seen && p->seen->is_alive ? &p->seen->report : NULL;
         const char *obstacle = r ? find_obstacle(r, has_trial) : NULL;
@@ -42,7 +35,6 @@ static void check_hosts(struct narrator *n, bool has_trial)
     }
     if (count > HOSTS_NAMED_MAX)
         fprintf(stderr, LABEL ": %zu more\n", count - HOSTS_NAMED_MAX);
-    narrate_lost_originals(n);
 }
 
 /* A rollback writes the keys that the publication writes, so it has the permissions. But it can be far larger, as after a deletion. */

@@ -101,23 +101,11 @@ static void a_departure_does_not_depend_on_the_error_text(void **state)
     }
 }
 
-static void released_hosts_give_their_departure_in_the_error(void **state)
-{
-    (void)state;
-    assert_int_equal(departure_of("{\"error\":\"the service became unhealthy, so the host went back to the proven version: 503\"}"),
-                     DEPARTURE_UNHEALTHY);
-    assert_int_equal(
-        departure_of("{\"error\":\"the store was out of reach until the deadline, so the host went back to the proven version\"}"),
-        DEPARTURE_CUT_OFF);
-    assert_int_equal(departure_of("{\"error\":\"the service became unhealthy, but its key was withdrawn\"}"), DEPARTURE_NONE);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_the_same_tree_or_a_later_one_counts),
         cmocka_unit_test(a_departure_does_not_depend_on_the_error_text),
-        cmocka_unit_test(released_hosts_give_their_departure_in_the_error),
         cmocka_unit_test(a_rejection_counts_unless_the_host_runs_this_tree),
         cmocka_unit_test(a_missing_host_is_no_success_but_its_rejection_stands),
         cmocka_unit_test(a_report_from_a_backup_does_not_count),

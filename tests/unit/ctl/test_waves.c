@@ -15,7 +15,14 @@ struct fixture {
     int64_t rev;
 };
 
-/* Each letter is a host: h is healthy, u is unhealthy, o is an old sync, and = is one whose files stay. After '|' comes another site. */
+static enum health health_of(char letter)
+{
+    if (letter == 'c')
+        return HEALTH_UNKNOWN;
+    return letter == 'u' ? HEALTH_FAILING : HEALTH_OK;
+}
+
+/* Each letter is a host: h is healthy, u is unhealthy, c has no health command, and = keeps its files. After '|' comes another site. */
 static void start(struct fixture *f, const char *hosts, const char *sizes, size_t failed_max)
 {
     struct site *site = f->sites;
@@ -31,9 +38,7 @@ static void start(struct fixture *f, const char *hosts, const char *sizes, size_
         if (*hosts == '|')
             continue;
         *h = (struct host){.is_alive = true,
-                           .report = {.health = *hosts == 'u' ? HEALTH_FAILING : HEALTH_OK,
-                                      .is_old = *hosts == 'o',
-                                      .answer = *hosts == '=' ? ANSWER_UNCHANGED : ANSWER_READY}};
+                           .report = {.health = health_of(*hosts), .answer = *hosts == '=' ? ANSWER_UNCHANGED : ANSWER_READY}};
         f->participants[f->waves.count++] = (struct participant){.site = site, .before = condition_of(h), .seen = h, .role = ROLE_WAITING};
     }
     waves_start(&f->waves, 0);
@@ -80,7 +85,7 @@ static void sizes_count_within_each_group_and_the_best_proof_goes_first(void **s
     struct fixture f;
 
     (void)state;
-    start(&f, "=uohh|uo", "1,75%,100%", 0);
+    start(&f, "=uchh|uc", "1,75%,100%", 0);
     advance(&f);
     assert_exposed(&f, "...x..x");
     advance(&f);
