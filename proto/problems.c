@@ -97,7 +97,7 @@ const struct problem_type problem_types[PROBLEM_COUNT] = {
         "Unless it is still running, run raftctl rotate-ca again. It names the machines that it waits for."},
     [PROBLEM_LIMITED] = {"limited", SEVERITY_NOTICE, SCOPE_CLUSTER,
         "this report is limited: backups, certificates and stalled disks are not checked on all members",
-        "A full report needs raftd 0.3.0 or later on every member, and no hold on the cluster version."},
+        "A full report needs raftd on every member, at its latest cluster version."},
     [PROBLEM_NO_BACKUPS] = {"no_backups", SEVERITY_NOTICE, SCOPE_CLUSTER,
         "no member makes automatic backups", "Set --backup-dir on a member, unless you run raftctl snapshot save regularly."},
     [PROBLEM_HOSTS_UNKNOWN] = {"hosts_unknown", SEVERITY_NOTICE, SCOPE_CLUSTER,

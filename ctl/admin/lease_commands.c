@@ -86,7 +86,7 @@ static enum status add_key_row(struct store_view *v, struct table *t, struct lea
     return ST_OK;
 }
 
-/* The lease of a directory's records has no holder, and never ends. etcd and raftd before 0.7.0 list it. */
+/* The lease of a directory's records has no holder, and never ends. etcd lists it. */
 static bool holds_only_records(const Etcdserverpb__LeaseTimeToLiveResponse *lease)
 {
     return lease->n_keys == 1 && staging_is_records(slice_of_field(lease->keys[0]));

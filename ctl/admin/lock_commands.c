@@ -105,8 +105,8 @@ static enum status read_batch(struct lock_reader *l, Mvccpb__KeyValue *const *fi
 }
 
 /*
- * Reads the queue of each existing file, for a user who was denied the range of all queues. raftd before 0.3.0 denies that range to a user
- * of the directory. For the root directory, the range also has the locks of keys that do not start with '/'.
+ * Reads the queue of each existing file, for a user who was denied the range of all queues. etcd denies that range to a user of the
+ * directory. For the root directory, the range also has the locks of keys that do not start with '/'.
  */
 static enum status read_each_file(struct lock_reader *l, struct slice prefix, struct error *ret_error)
 {
@@ -239,7 +239,7 @@ static enum status list_locks(struct command_call *call, struct error *ret_error
     }
     table_print(&t);
     if (has_unknown)
-        fputs("raftctl: some holders are unknown: recording them needs raftfs 0.3.0 or later, on raftd 0.2.0 or later\n", stderr);
+        fputs("raftctl: some holders are unknown: only raftd records them, and only for the locks of mounts\n", stderr);
     return ST_OK;
 }
 
@@ -275,8 +275,8 @@ static enum status delete_key(struct store_view *v, const Mvccpb__KeyValue *kv, 
 }
 
 /*
- * A mount of 0.2.0 or earlier fences a write with only one of the writer's locks, which need not be the broken one. Only the end of its
- * session is then certain to fence the holder. The same holds for a mount with more than HOLDER_FENCES_MAX locks.
+ * A mount with more than HOLDER_FENCES_MAX locks may not fence a write with the broken one, and nothing is known of a holder without a
+ * record, as on etcd. Only the end of the session is certain to fence those.
  */
 static enum status break_holder(struct store_view *v, const struct admin_args *a, const Mvccpb__KeyValue *kv, struct error *ret_error)
 {

@@ -143,7 +143,7 @@ static enum status revoke_leases(struct client *c, struct slice user, struct err
 
     arena_init(&arena);
     RETURN_IF_ERROR(list_leases(c, user, &arena, &r, ret_error));
-    if (!r->is_filtered) /* an older member lists the leases of all users */
+    if (!r->is_filtered) /* etcd lists the leases of all users */
         return ST_OK;
     st = revoke_listed(c, r, &count, ret_error);
     if (count)

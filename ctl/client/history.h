@@ -17,7 +17,7 @@ struct history_query {
     struct slice from, end;      /* an empty end selects a single key */
     int64_t first_rev, last_rev; /* inclusive */
     bool is_exact;               /* fail if first_rev is compacted; otherwise start at the oldest available revision */
-    bool needs_values;           /* otherwise raftd 0.4.0 and later send only their sizes */
+    bool needs_values;           /* otherwise raftd sends only their sizes */
     void (*event_fn)(void *arg, const Mvccpb__Event *e); /* called in revision order; e is valid only during the call */
     void *arg;
     struct history_progress *progress; /* NULL: show no progress */

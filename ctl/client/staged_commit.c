@@ -18,7 +18,6 @@
 #include "proto/staging.h"
 #include "proto/wire.h"
 #include "raftd/state/kv/kv_budget.h"
-#include "raftd/state/members/cluster_version.h"
 
 #define CHUNK_BYTES (1u << 20)              /* halved until the members accept it */
 #define CHEAP_PROBE_BYTES (64u << 10)       /* half a second at 1 Mbit/s */
@@ -49,7 +48,7 @@ bool staged_commit_is_supported(struct client *c)
     Etcdserverpb__StatusResponse status = {0};
     struct error ignored;
 
-    return rpc_get_status(c, &status, &ignored) == ST_OK && status.level >= LEVEL_0_3;
+    return rpc_get_status(c, &status, &ignored) == ST_OK && status.level > 0;
 }
 
 /* ---- checks before the upload ---- */
@@ -76,7 +75,7 @@ struct upload {
  */
 static uint64_t measure(struct upload *u, const struct step_list *l)
 {
-    size_t extra = l->restores && u->status.level >= LEVEL_0_4 ? STAGING_EXTRA_BYTES : 0;
+    size_t extra = l->restores ? STAGING_EXTRA_BYTES : 0;
     uint64_t sum = 0;
 
     for (size_t i = 0; i < l->count; i++) {
@@ -163,8 +162,6 @@ static enum status check_budget(const struct upload *u, const Etcdserverpb__Stat
     uint64_t of_changes = key_memory(u->s->changes), of_rollback = key_memory(u->s->rollback);
     uint64_t memory = of_changes > of_rollback ? of_changes : of_rollback;
 
-    if (status->level < LEVEL_0_4)
-        return ST_OK;
     if (memory > status->commandmemory)
         return error_set(ret_error, ST_OVER_MEMORY,
                          "the changed files need %" PRIu64 " MiB of memory, and one change may take %" PRIu64

@@ -24,7 +24,7 @@ struct staged_commit {
 
 /* Returns whether this value of staged_commit.expiring is too large for the members' --max-request-bytes. Sends one request. */
 bool staged_commit_is_too_large(struct client *c, struct slice directory, struct slice expiring);
-/* Returns whether the store is raftd at cluster version 5 or later. Returns false if its status cannot be read. */
+/* Returns whether the store is raftd, and has raised its cluster version. Returns false if its status cannot be read. */
 bool staged_commit_is_supported(struct client *c);
 
 /* Uploads and commits; call it once. *ret_rev is as for txn_batch_commit. The error message says if the outcome is unknown. */

@@ -72,7 +72,7 @@ static enum status read_page(struct store_view *v, enum rpc_method *method, stru
 {
     enum status st = read_into(v, *method, *a, arena, ret_response, ret_error);
 
-    if (st == ST_UNKNOWN_METHOD && *method == RPC_DIGESTS) /* etcd, or raftd 0.3.0 and earlier */
+    if (st == ST_UNKNOWN_METHOD && *method == RPC_DIGESTS) /* etcd */
         *method = RPC_RANGE;
     else if (a->limit <= PAGE_KEYS || (st != ST_ANSWER_TOO_LARGE && st != ST_MESSAGE_TOO_LARGE && st != ST_DEADLINE))
         return st;

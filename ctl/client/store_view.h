@@ -28,10 +28,10 @@ struct store_scan {
     struct slice prefix;    /* if it is empty, `from` and `end` select the keys */
     struct slice from, end; /* an empty end selects one key */
     int64_t rev;            /* 0: that of the view */
-    int64_t min_mod_rev;    /* skips older keys; with accepts_digests, only from raftd 0.7.0 on */
+    int64_t min_mod_rev;    /* skips older keys */
     bool needs_values;      /* otherwise only value_size_of is valid */
     bool is_keys_only;      /* not even the sizes are needed, so etcd need not send the values */
-    bool accepts_digests;   /* raftd 0.4.0 and later replace long values by their SHA-256; see value_is_digest */
+    bool accepts_digests;   /* raftd replaces long values by their SHA-256; see value_is_digest */
     bool expects_small_values;
     bool omits_authors;
     bool only_children;        /* may skip keys of a subdirectory after its first one */

@@ -16,7 +16,7 @@
 
 #define ETCD_PUT_OVERHEAD_BYTES 256u /* what etcd counts against its quota for each put, besides the key and the value */
 #define FANOUT_MIN 4u
-#define NEEDS_STAGING "Larger publications need raftd 0.3.0 on all members, with the cluster version raised"
+#define NEEDS_STAGING "Larger publications need raftd, at its latest cluster version"
 
 void txn_batch_fini(struct txn_batch *c)
 {

@@ -10,8 +10,6 @@
 #include "proto/rpc.pb-c.h"
 #include "raftd/report/diagnosis.h"
 
-#define BACKUP_ERROR_PREFIX "last backup: "
-
 bool endpoint_accepts(const struct client_conf *conf)
 {
     struct client_conf anonymous = *conf;
@@ -55,9 +53,8 @@ static Raftfs__MemberSummary *summarize(struct arena *a, Raftfs__ClusterReport *
     Raftfs__MemberSummary *s = report_new_summary(a);
     char version[64];
 
-    /* raftd reports the version of etcd's API. Release 0.2.0 is recognized by its extension fields, and 0.1.0 is not. */
     snprintf(version, sizeof version, "API %s", status->version);
-    s->version = report_text(a, status->available ? "0.2.0" : version);
+    s->version = report_text(a, version);
     s->leader = report_id(a, status->leader);
     s->term = status->raftterm;
     s->commit_index = status->raftindex;
@@ -65,16 +62,13 @@ static Raftfs__MemberSummary *summarize(struct arena *a, Raftfs__ClusterReport *
     s->revision = status->header ? status->header->revision : 0;
     s->store_bytes = status->dbsize > 0 ? (uint64_t)status->dbsize : 0;
     s->quota_bytes = status->dbsizequota > 0 ? (uint64_t)status->dbsizequota : 0;
-    if (status->available || s->quota_bytes) {
-        uint64_t unused = s->quota_bytes > s->store_bytes ? s->quota_bytes - s->store_bytes : 0;
+    if (s->quota_bytes) {
         s->available_case = RAFTFS__MEMBER_SUMMARY__AVAILABLE_AVAILABLE_BYTES;
-        s->available_bytes = status->available ? status->available - 1 : unused;
+        s->available_bytes = s->quota_bytes > s->store_bytes ? s->quota_bytes - s->store_bytes : 0;
     }
     for (size_t i = 0; i < status->n_errors; i++) {
         char *text = status->errors[i];
-        if (slice_has_prefix(slice_of_text(text), slice_of_text(BACKUP_ERROR_PREFIX)))
-            s->backup_error = text;
-        else if (!take_alarm(a, r, text) && !report_is(text, status_text(ST_NO_LEADER)))
+        if (!take_alarm(a, r, text) && !report_is(text, status_text(ST_NO_LEADER)))
             report_append_text(a, &s->errors, &s->n_errors, text);
     }
     return s;
@@ -82,32 +76,16 @@ static Raftfs__MemberSummary *summarize(struct arena *a, Raftfs__ClusterReport *
 
 /* ---- querying the members ---- */
 
-/* During an upgrade, a member may be new enough to describe itself, with its real version. Returns NULL if it is not. */
-static Raftfs__MemberSummary *fetch_own_summary(struct client *c, struct arena *a, uint64_t id)
-{
-    struct error ignored = {0};
-    void *report = NULL;
-    const Raftfs__MemberReport *m = NULL;
-
-    if (rpc_call(c, RPC_REPORT, slice_of(NULL, 0), a, &report, &ignored) == ST_OK)
-        m = find_member(a, report, id);
-    return m ? m->summary : NULL;
-}
-
 static enum status query_member(struct client *c, struct arena *a, Raftfs__ClusterReport *r, Raftfs__MemberReport *m,
                                 struct error *ret_error)
 {
     const Etcdserverpb__StatusResponse *status = NULL;
-    Raftfs__MemberSummary *own;
 
     RETURN_IF_ERROR(rpc_call(c, RPC_STATUS, slice_of(NULL, 0), a, &status, ret_error));
     if (!status->header || find_member(a, r, status->header->member_id) != m) /* the URL may lead to another member */
         return ST_OK;
     m->state = report_text(a, STATE_UP);
     m->summary = summarize(a, r, status);
-    own = status->available ? fetch_own_summary(c, a, status->header->member_id) : NULL;
-    if (own)
-        m->summary = own;
     return ST_OK;
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A limited cluster report for etcd and for raftd before 0.3.0, from MemberList and each member's Status. Like etcdctl --cluster, it sends
- * the user's credentials to the members' client URLs. It skips URLs without TLS if the first connection has TLS.
+ * A limited cluster report for etcd, from MemberList and each member's Status. Like etcdctl --cluster, it sends the user's credentials
+ * to the members' client URLs. It skips URLs without TLS if the first connection has TLS.
  */
 #ifndef CTL_STATUS_LIMITED_H
 #define CTL_STATUS_LIMITED_H

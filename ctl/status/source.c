@@ -66,8 +66,6 @@ static enum status call_report(struct report_source *s, struct arena *a, Raftfs_
     st = rpc_call(&s->client, RPC_REPORT, buf_slice(&request), a, &report, ret_error);
     if (st == ST_PERMISSION_DENIED) /* every user may get the report */
         error_set(ret_error, st, "permission denied: the name in the certificate is not a user; create it with raftctl user add");
-    if (report && !*report->overall_health) /* releases up to 0.6.0 count on voters that cannot store */
-        report_judge_members(report);
     *ret_report = report;
     return st;
 }
@@ -104,7 +102,7 @@ static void check_hosts(struct report_source *s, struct arena *a, Raftfs__Cluste
         r->directories[r->n_directories] = directory_copy(a, s->survey.directories[r->n_directories]);
 }
 
-/* raftd keeps the problems of hosts apart, because clients up to 0.6.0 would take them for the cluster's. raftctl prints one list. */
+/* raftd keeps the problems of hosts apart, so that clients do not take them for the cluster's. raftctl prints one list. */
 static void list_host_problems(struct arena *a, Raftfs__ClusterReport *r)
 {
     Raftfs__Problem **list = NULL;

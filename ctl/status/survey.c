@@ -2,18 +2,14 @@
 #include "ctl/status/survey.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 #include "common/cleanup.h"
 #include "common/clock.h"
-#include "common/mem.h"
-#include "common/order.h"
 #include "ctl/client/rpc.h"
 #include "ctl/rollout/hosts/fleet.h"
 #include "ctl/tree/listing.h"
 #include "fskeys/ns.h"
 #include "proto/fields.h"
-#include "proto/page.pb-c.h"
 #include "proto/wire.h"
 #include "raftd/report/hosts.h"
 
@@ -21,87 +17,22 @@
 #define FIELD_SORT_ORDER 5 /* of a RangeRequest */
 #define FIELD_SORT_TARGET 6
 
-/* The key prefixes of the reports that the user may read. Each ends with a slash, and none contains another. */
-struct scopes {
-    struct arena arena;
-    struct slice *list;
-    size_t count, cap;
-};
-
-static void scopes_fini(struct scopes *s)
-{
-    free(s->list);
-    arena_fini(&s->arena);
-}
-
-/* ---- what the user may read ---- */
-
-/* Adds the directory at which the range [from, end) starts, if the range has all reports at and below it. */
-static void add_scope(struct scopes *s, struct slice from, struct slice end)
-{
-    CLEANUP(buf_fini) struct buf scope = {0}, scope_end = {0};
-
-    buf_append_slice(&scope, slice_compare(from, slice_of_text(ALL_REPORTS)) < 0 ? slice_of_text(ALL_REPORTS) : from);
-    if (!slice_ends_with_slash(buf_slice(&scope)))
-        buf_append_byte(&scope, '/');
-    ns_prefix_end(buf_slice(&scope), &scope_end);
-    if (slice_has_prefix(buf_slice(&scope), slice_of_text(ALL_REPORTS)) &&
-        (slice_equal(end, slice_of("", 1)) || slice_compare(end, buf_slice(&scope_end)) >= 0)) {
-        s->list = mem_grow(s->list, &s->cap, s->count + 1, sizeof *s->list);
-        s->list[s->count++] = arena_copy(&s->arena, buf_slice(&scope));
-    }
-}
-
-static void drop_nested_scopes(struct scopes *s)
-{
-    size_t kept = 0;
-
-    if (s->count)
-        qsort(s->list, s->count, sizeof *s->list, order_slices);
-    for (size_t i = 0; i < s->count; i++)
-        if (!kept || !slice_has_prefix(s->list[i], s->list[kept - 1]))
-            s->list[kept++] = s->list[i];
-    s->count = kept;
-}
-
-/* etcd does not list the caller's permissions, so raftctl tries all reports there. */
-static enum status read_scopes(struct scopes *s, struct client *c, struct error *ret_error)
-{
-    CLEANUP(buf_fini) struct buf response = {0};
-    const Raftfs__ViewerResponse *r;
-    enum status st = client_call(c, rpc_methods[RPC_VIEWER].path, slice_of(NULL, 0), &response, ret_error);
-
-    if (st == ST_UNKNOWN_METHOD) {
-        add_scope(s, slice_of(NULL, 0), slice_of("", 1));
-        return ST_OK;
-    }
-    RETURN_IF_ERROR(st);
-    r = raftfs__viewer_response__unpack(&s->arena.allocator, buf_len(&response), buf_slice(&response).data);
-    if (!r)
-        return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the user's permissions; check that the endpoint is raftd or etcd");
-    if (r->reads_all)
-        add_scope(s, slice_of(NULL, 0), slice_of("", 1));
-    for (size_t i = 0; i < r->n_readable; i++)
-        add_scope(s, slice_of_field(r->readable[i]->key), slice_of_field(r->readable[i]->range_end));
-    drop_nested_scopes(s);
-    return ST_OK;
-}
-
 /* A write raises the highest mod revision, and a deletion without a write lowers the number of keys. The response has one key. */
-static enum status append_version(struct client *c, struct slice scope, struct arena *arena, struct buf *out, struct error *ret_error)
+static enum status append_version(struct client *c, struct buf *out, struct error *ret_error)
 {
+    const struct slice scope = slice_of_text(ALL_REPORTS);
+    CLEANUP(arena_fini) struct arena arena = {0};
     const Etcdserverpb__RangeResponse *r = NULL;
     CLEANUP(buf_fini) struct buf request = {0}, end = {0};
 
+    arena_init(&arena);
     ns_prefix_end(scope, &end);
     request_range(&request, &(struct range_args){.key = scope, .end = buf_slice(&end), .limit = 1, .keys_only = true});
     wire_uint(&request, FIELD_SORT_ORDER, ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND);
     wire_uint(&request, FIELD_SORT_TARGET, ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__MOD);
-    RETURN_IF_ERROR(rpc_call(c, RPC_RANGE, buf_slice(&request), arena, &r, ret_error));
-    if (r->n_kvs) {
-        buf_append_slice(out, scope);
-        buf_printf(out, " %" PRIu64 " %" PRId64 " %" PRId64 "\n", r->header->cluster_id, r->count, r->kvs[0]->mod_revision);
-    }
+    RETURN_IF_ERROR(rpc_call(c, RPC_RANGE, buf_slice(&request), &arena, &r, ret_error));
+    if (r->n_kvs)
+        buf_printf(out, "%" PRIu64 " %" PRId64 " %" PRId64, r->header->cluster_id, r->count, r->kvs[0]->mod_revision);
     return ST_OK;
 }
 
@@ -129,11 +60,11 @@ static enum status add_directory(struct survey *s, struct client *c, const struc
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
-static enum status read_hosts(struct survey *s, struct client *c, struct slice scope, struct error *ret_error)
+static enum status read_hosts(struct survey *s, struct client *c, struct error *ret_error)
 {
     CLEANUP(fleet_fini) struct fleet f = {0};
 
-    RETURN_IF_ERROR(fleet_read(&f, c, slice_behind(scope, strlen(ROLLOUT_KEY_BEGIN)), FLEET_RANGE, ret_error));
+    RETURN_IF_ERROR(fleet_read(&f, c, slice_of_text("/"), FLEET_RANGE, ret_error));
     for (size_t first = 0, end = 0; first < f.count; first = end) {
         while (end < f.count && slice_equal(f.hosts[end].prefix, f.hosts[first].prefix))
             end++;
@@ -145,21 +76,16 @@ static enum status read_hosts(struct survey *s, struct client *c, struct slice s
 
 static enum status read_if_changed(struct survey *s, struct client *c, struct error *ret_error)
 {
-    CLEANUP(scopes_fini) struct scopes scopes = {0};
     CLEANUP(buf_fini) struct buf version = {0};
 
-    arena_init(&scopes.arena);
-    RETURN_IF_ERROR(read_scopes(&scopes, c, ret_error));
-    for (size_t i = 0; i < scopes.count; i++)
-        RETURN_IF_ERROR(append_version(c, scopes.list[i], &scopes.arena, &version, ret_error));
+    RETURN_IF_ERROR(append_version(c, &version, ret_error));
     if (slice_equal(buf_slice(&version), buf_slice(&s->version)))
         return ST_OK;
     survey_fini(s);
     arena_init(&s->arena);
     s->version = TAKE(version);
     s->next_read_ns = clock_monotonic_ns();
-    for (size_t i = 0; i < scopes.count; i++)
-        RETURN_IF_ERROR(read_hosts(s, c, scopes.list[i], ret_error));
+    RETURN_IF_ERROR(read_hosts(s, c, ret_error));
     directories_sort(s->directories, s->count);
     return ST_OK;
 }

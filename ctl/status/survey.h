@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads the hosts' reports from etcd, or from raftd before 0.7.0, and has raftd/report/hosts.h judge them. It reads only those that the
- * user may read, so the members log no denial. The calls block.
+ * Reads the hosts' reports from etcd, and has raftd/report/hosts.h judge them. The calls block.
  *
  * A survey that is updated repeatedly reads the reports again only if they have changed, and at most SURVEY_HOSTS_PER_S per second.
  */
@@ -23,7 +22,7 @@ struct survey {
     int64_t next_read_ns;
 };
 
-/* Needs a quorum. After a failure, the survey has no directories. A user who may read no report has none either, which is no failure. */
+/* Needs a quorum. After a failure, the survey has no directories. A user who may not read all reports has none either, which is no failure. */
 enum status survey_update(struct survey *s, struct client *c, struct error *ret_error) MUST_CHECK;
 void survey_fini(struct survey *s);
 

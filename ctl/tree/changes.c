@@ -211,7 +211,7 @@ static enum status add_rollback(const struct changes *ch, struct txn_batch *batc
     if (parts > TXN_PARTS_CEILING)
         return error_set(ret_error, ST_TOO_MANY_OPS,
                          "--confirm: %zu files and directories change, too many for one rollback; publish one subdirectory at a time, or "
-                         "without --confirm, or upgrade all members to raftd 0.3.0",
+                         "without --confirm",
                          ch->rollback.count);
     for (size_t i = 0; i < ch->rollback.count; i++)
         if (step_lease(ch->rollback.list[i]))

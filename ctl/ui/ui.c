@@ -147,7 +147,7 @@ static enum status check_access(struct client *client, struct error *ret_error)
     enum status st = rpc_send(client, RPC_VIEWER, slice_of(NULL, 0), ret_error);
 
     if (st == ST_UNKNOWN_METHOD)
-        return error_set(ret_error, st, "the web page needs raftd 0.3.0 or later, and the endpoint is etcd or an older raftd");
+        return error_set(ret_error, st, "the web page needs raftd, and the endpoint is another server, such as etcd");
     return st;
 }
 

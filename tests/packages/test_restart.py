@@ -22,10 +22,9 @@ START_TIME = 900  # the beginning of the first voter's slot, for 1, 2, 3 and 5 v
 STAND_INS = {
     "date": "cat now",
     "sleep": "echo $(($(cat now) + 1)) >now",
-    "raftctl": "touch asked; cat report",
     "systemctl": """case $* in
         *ActiveState*) echo "$STATE" ;;
-        *StatusText*) if [ -e asked ] && [ -e later ]; then cat later; else echo "$STATUS"; fi ;;
+        *StatusText*) echo "$STATUS" ;;
         'try-restart raftd.service') cp now restarted; exit "$RESULT" ;;
         *) exit 9 ;;
     esac""",
@@ -47,11 +46,9 @@ def restart(directory, status, state="active", result=0, arguments=("--wait", "3
 @pytest.mark.parametrize(
     ("status", "delay"),
     [
-        ("leader, 1 of 1 voters connected, voter 1", 0),
-        ("follower, 2 of 2 voters connected, voter 2", 3),
-        ("follower, 3 of 3 voters connected, voter 1", 0),
-        ("leader, 3 of 3 voters connected, voter 3", 6),
-        ("follower, 4 of 5 voters connected, voter 2", 3),
+        ("follower, 3 of 3 voters connected, can be spared, voter 1", 0),
+        ("leader, 3 of 3 voters connected, can be spared, voter 3", 6),
+        ("follower, 4 of 5 voters connected, can be spared, voter 2", 3),
         ("leader, 1 of 1 voters connected, cannot be spared, voter 1", 0),
         ("follower, 2 of 2 voters connected, cannot be spared, voter 2", 3),
         ("follower, 4 of 5 voters connected, can be spared, voter 3", 6),
@@ -66,11 +63,12 @@ def test_a_safe_restart_happens_in_the_members_slot(tmp_path, status, delay):
 @pytest.mark.parametrize(
     ("state", "status", "reason"),
     [
-        ("active", "leader, 2 of 3 voters connected, voter 1", "only 2 of 3"),
-        ("active", "follower, 3 of 4 voters connected, voter 1", "only 3 of 4"),
+        ("active", "leader, 2 of 3 voters connected, cannot be spared, voter 1", "only 2 of 3"),
+        ("active", "follower, 3 of 4 voters connected, cannot be spared, voter 1", "only 3 of 4"),
         ("active", "no leader, 3 of 3 voters connected, voter 1", "no leader"),
         ("active", "leader, 3 of 3 voters connected, cannot be spared, voter 1", "another voter cannot store"),
         ("active", "leader, 1 of 2 voters connected, cannot be spared, voter 1", "only 1 of 2"),
+        ("active", "leader, 3 of 3 voters connected, voter 1", "whether the cluster can spare it"),
         ("active", "", "has not reported"),
         ("activating", "leader, 3 of 3 voters connected, voter 1", "still starting"),
     ],
@@ -78,17 +76,6 @@ def test_a_safe_restart_happens_in_the_members_slot(tmp_path, status, delay):
 def test_an_unsafe_restart_is_refused(tmp_path, state, status, reason):
     done, after = restart(tmp_path, status, state)
     assert (done.returncode, after) == (1, None) and reason in done.stderr
-
-
-def test_an_earlier_release_without_a_report_is_restarted_with_a_note(tmp_path):
-    done, after = restart(tmp_path, "leader, 3 of 3 voters connected, voter 2")
-    assert after == 3 and done.stdout.count("only their connections count") == 1
-
-
-def test_a_voter_that_stops_while_raftctl_runs_prevents_the_restart(tmp_path):
-    (tmp_path / "later").write_text("leader, 2 of 3 voters connected, voter 1")
-    done, after = restart(tmp_path, "leader, 3 of 3 voters connected, voter 1")
-    assert after is None and "only 2 of 3" in done.stderr
 
 
 def test_a_member_that_does_not_return_is_reported(tmp_path):
@@ -119,7 +106,7 @@ def test_the_status_line_follows_the_cluster(raftd, tmp_path):
         assert any(text.startswith("STATUS=no leader, 1 of 3") for text in messages)
 
 
-@pytest.mark.parametrize("release", [None, "raftd-8b91541"])
+@pytest.mark.parametrize("release", [None, pytest.param("raftd-e79a464", marks=pytest.mark.full)])
 def test_no_healthy_voter_is_stopped_beside_a_full_one(raftd, tmp_path, release):
     cluster = servers.Cluster(programs.peer(release) if release else raftd, 3, tmp_path)
     try:

@@ -145,8 +145,8 @@ def test_raftctl_needs_the_secret_and_only_reads(proxy):
 def test_raftctl_explains_why_it_cannot_start(member):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         assert raftctl.refusal(member, "ui", f"--port={taken.getsockname()[1]}").startswith("--port: ")
-    with gateway.Gateway(member.client_port) as older, older.refusing("Page/Viewer", 12, "unknown method"):
-        assert "needs raftd 0.3.0" in raftctl.refusal(older.url, "ui")
+    with gateway.Gateway(member.client_port) as other, other.refusing("Page/Viewer", 12, "unknown method"):
+        assert "needs raftd" in raftctl.refusal(other.url, "ui")
 
 
 def test_raftctl_survives_a_malformed_response(member):

@@ -91,7 +91,6 @@ function listView(catalog, report) {
       services.length ? table(columns, services.map(row), keys) : catalog.isLoaded && nothing,
       catalog.error ? failure(catalog.error) : !catalog.isLoaded && loading(),
       isPartial && note("This list is incomplete. Run raftctl rollout PATH for any other directory."),
-      !report.overall_health && note("This member is older than release 0.7.0, and does not report hosts. Run raftctl rollout PATH."),
     ),
   ];
 }

@@ -26,8 +26,6 @@ from gateway import Gateway
 from waiting import wait_until
 
 EXIT_STATUS = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
-RELEASE_0_2 = "7d33b9f"
-RELEASE_0_6 = "8b91541"
 FAST_BCRYPT = "--bcrypt-cost=4"
 SHORT_TIMEOUTS = ("--dial-timeout=300ms", "--command-timeout=300ms")
 PATIENT_DIAL = f"--dial-timeout={servers.PATIENCE_SECONDS}s"
@@ -197,14 +195,17 @@ def exported_problems(node):
     return {labels["code"] for name, labels, value in scraping.scrape(node.client_port).samples if name == "raftd_problem" and value}
 
 
+NOTICES = {"node": "no_backups", "etcd": "limited"}  # of a healthy server, by its fixture
+
+
 @pytest.fixture
-def released_node(tmp_path):
-    """Its report has no hosts, so raftctl reads their keys."""
-    with servers.Node(programs.peer(f"raftd-{RELEASE_0_6}"), tmp_path) as node:
+def etcd(tmp_path):
+    """It has no report, so raftctl reads the keys of the hosts."""
+    with servers.Node(programs.peer("etcd-3.7.1"), tmp_path) as node:
         yield node
 
 
-@pytest.mark.parametrize("server", ["node", "released_node"])
+@pytest.mark.parametrize("server", ["node", "etcd"])
 def test_rejecting_and_unhealthy_hosts_are_named_and_keep_the_exit_status(request, server):
     node = request.getfixturevalue(server)
     odd = "/it's \x1b[2J\\/"
@@ -222,7 +223,7 @@ def test_rejecting_and_unhealthy_hosts_are_named_and_keep_the_exit_status(reques
     ]
     bulk.load(node, (pair for pairs in hosts for pair in pairs))
     critical, warnings = ["hosts_unhealthy", "hosts_unhealthy", "hosts_rejecting"], ["hosts_rejecting", "hosts_missing"]
-    report = wait_report(node, [*critical, *warnings, "no_backups", "hosts_modified", "hosts_missing"])
+    report = wait_report(node, [*critical, *warnings, NOTICES[server], "hosts_modified", "hosts_missing"])
     assert (report["health"], report["overall_health"]) == ("ok", "critical")
     assert [path for _, path in host_problems(report)] == ["/app/web", *[r"/it's \033[2J\134"] * 2, "/app", "/old", "/app", "/app"]
     assert run(node, PATIENT_DIAL, "--fail-on-hosts").returncode == EXIT_STATUS["critical"]
@@ -240,13 +241,13 @@ def test_rejecting_and_unhealthy_hosts_are_named_and_keep_the_exit_status(reques
     assert run(node, "--all", PATIENT_DIAL).stdout.count(" hosts_") == 10
 
 
-@pytest.mark.parametrize("server", ["node", "released_node"])
+@pytest.mark.parametrize("server", ["node", "etcd"])
 @pytest.mark.parametrize("last_report", [{"seen": 1}, {"seen": 1000, "error": "no"}, {"seen": 1000, "health": "failing"}], ids=str)
 def test_missing_hosts_warn_only_on_request_and_not_after_a_deletion(request, server, last_report):
     node = request.getfixturevalue(server)
 
     def verdicts(*codes):
-        wait_report(node, list(codes))
+        wait_report(node, [NOTICES[server] if code == "no_backups" else code for code in codes])
         return [(done.stdout.split()[0], done.returncode) for done in (run(node, PATIENT_DIAL), run(node, PATIENT_DIAL, "--fail-on-hosts"))]
 
     quiet, warning = [("OK:", 0), ("OK:", 0)], [("OK:", 0), ("WARNING", 1)]
@@ -261,10 +262,10 @@ def test_missing_hosts_warn_only_on_request_and_not_after_a_deletion(request, se
     assert verdicts("no_backups", "hosts_missing") == quiet
 
 
-def test_an_outdated_host_leaves_the_first_line_of_release_0_7_alone(node):
+def test_an_outdated_host_leaves_the_first_line_of_the_previous_release_alone(node):
     bulk.load(node, [(b"/app/file", b""), *host_keys("/app/", "running"), *host_keys("/app/", "dead", is_alive=False)])
     wait_until("the warning is exported", lambda: "hosts_outdated" in exported_problems(node))
-    screen = subprocess.check_output([programs.peer("raftctl-211a34f"), *raftctl.command(node, "status", PATIENT_DIAL)[1:]], text=True)
+    screen = subprocess.check_output([programs.peer("raftctl-e79a464"), *raftctl.command(node, "status", PATIENT_DIAL)[1:]], text=True)
     assert screen.startswith("OK: ") and "warning hosts_outdated: /app was left outdated or failing on 1 of 2 hosts: dead" in screen
 
 
@@ -354,38 +355,8 @@ def test_a_scrape_works_beside_a_hanging_member_and_may_be_abandoned(cluster):
 
 
 @pytest.mark.full
-def test_raftctl_0_6_keeps_its_verdict(node):
-    bulk.load(node, host_keys("/app/", "a", error="no"))
-    command = [releases.program("raftctl", RELEASE_0_6), "status", "--json", f"--endpoints={node.client_url}", PATIENT_DIAL]
-    assert codes(json.loads(subprocess.check_output(command))) == ["no_backups", "hosts_rejecting"]
-
-
-@pytest.mark.full
-def test_of_release_0_6_a_user_sees_the_hosts_that_it_may_read_and_none_without_a_quorum(tmp_path):
-    with servers.Cluster(releases.program("raftd", RELEASE_0_6), 2, tmp_path, [FAST_BCRYPT]) as cluster:
-        node = cluster[0]
-        servers.wait_version_raised(cluster, 8)
-        bulk.load(node, (pair for path in ("/alice/app/", "/secret/") for pair in host_keys(path, "a", error="no")))
-        root, _ = web.enable_auth(node)
-        wait_report(node, ["no_backups"], "--user=alice:secret")
-        for key in "rollout:/alice/", "rollout:/alice/app/":
-            permission = {"permType": "READ", "key": web.b64(key), "range_end": web.b64(key[:-1] + "0")}
-            web.call(node, "auth/role/grant", root, name="alice", perm=permission)
-        report = wait_report(node, ["hosts_rejecting", "no_backups"], "--user=alice:secret")
-        assert host_problems(report) == [("hosts_rejecting", "/alice/app")]
-        assert "api.permission_denied" not in node.log_path.read_text()
-        with Gateway(node.client_port) as gateway:
-            with gateway.refusing("KV/Range", UNAVAILABLE, "not now"):
-                assert wait_report(gateway.url, ["no_backups", "hosts_unknown"], "--user=root:secret")["health"] == "ok"
-            cluster[1].kill9()
-            gateway.calls.clear()
-            assert run(gateway.url, "--user=root:secret", *SHORT_TIMEOUTS).returncode == EXIT_STATUS["critical"]
-            assert not [path for path in gateway.calls if path.endswith("Viewer")]
-
-
-@pytest.mark.full
-def test_watch_reads_the_reports_again_only_after_a_change(released_node, clock):
-    node = released_node
+def test_watch_reads_the_reports_again_only_after_a_change(etcd, clock):
+    node = etcd
     count = tiers.size(1000, 10_000)
     bulk.load(node, (pair for i in range(count) for pair in host_keys("/app/", f"web{i}", health="ok")))
     with Gateway(node.client_port) as gateway:
@@ -401,11 +372,11 @@ def test_watch_reads_the_reports_again_only_after_a_change(released_node, clock)
             try:
                 with clock.slowed(10):  # a slow response would cause a liveness probe, which is a Range call too
                     assert next_problems() == []
-                    pages = calls("KV/Range") - calls("Viewer")  # each check for changes is one call of both methods
+                    pages = calls("KV/Range") - calls("MemberList")  # each check for changes is one call of both methods
                     clock.advance(count / 1000)
                     kv.put(node, b"/other", b"")
-                    wait_until("three more checks", lambda: next_problems() == [] and calls("Viewer") > 3)
-                    assert calls("KV/Range") - calls("Viewer") <= pages + 1
+                    wait_until("three more checks", lambda: next_problems() == [] and calls("MemberList") > 3)
+                    assert calls("KV/Range") - calls("MemberList") <= pages + 1
                 kv.put(node, *host_keys("/app/", "web7", health="failing")[0])
                 wait_until("the failure is shown", lambda: next_problems() == [("hosts_unhealthy", "/app")])
                 kv.delete(node, b"rollout:/app//web7/alive")
@@ -511,7 +482,7 @@ def test_the_certificate_of_raftctl_is_reported(raftd, tmp_path):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("name", ["raftd", f"raftd-{RELEASE_0_2}", "etcd-3.7.1"])
+@pytest.mark.parametrize("name", ["raftd", "etcd-3.7.1"])
 def test_an_exceeded_quota_is_critical(raftd, tmp_path, name):
     program = raftd if name == "raftd" else programs.peer(name)
     with servers.Node(program, tmp_path, flags=["--quota-backend-bytes=2000000"]) as node:
@@ -523,8 +494,8 @@ def test_an_exceeded_quota_is_critical(raftd, tmp_path, name):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("name", "version"), [("etcd-3.5.21", "API 3.5.21"), ("etcd-3.7.1", "API 3.7.1"), (f"raftd-{RELEASE_0_2}", "0.2.0")])
-def test_older_servers_get_a_limited_report(tmp_path, name, version):
+@pytest.mark.parametrize(("name", "version"), [("etcd-3.5.21", "API 3.5.21"), ("etcd-3.7.1", "API 3.7.1")])
+def test_etcd_gets_a_limited_report(tmp_path, name, version):
     with servers.Cluster(programs.peer(name), 3, tmp_path) as cluster:
         report = wait_report(cluster[0], ["limited"])
         assert (report["health"], report["failures_tolerated"], column(report, "version")) == ("ok", 1, [version] * 3)
@@ -535,22 +506,8 @@ def test_older_servers_get_a_limited_report(tmp_path, name, version):
 
 
 @pytest.mark.full
-def test_release_0_2_gets_no_new_message(raftd, tmp_path):
-    cluster = servers.Cluster(releases.program("raftd", RELEASE_0_2), 3, tmp_path)
-    cluster[0].program = raftd
-    with cluster:
-        received = web.call(cluster[0], "cluster/report")
-        assert received["is_limited"] and ["summary" in member for member in received["members"]] == [True, False, False]
-        report = wait_report(cluster[1], ["mixed_versions", "limited"])
-        assert column(report, "version") == [received["members"][0]["summary"]["version"], "0.2.0", "0.2.0"]
-        cluster[2].stop()
-        wait_report(cluster[0], ["member_down", "limited"])
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("name", ["etcd-3.7.1", f"raftd-{RELEASE_0_2}"])
-def test_older_servers_with_users_are_reported(tmp_path, name):
-    with servers.Cluster(programs.peer(name), 2, tmp_path, [FAST_BCRYPT]) as cluster:
+def test_etcd_with_users_is_reported(tmp_path):
+    with servers.Cluster(programs.peer("etcd-3.7.1"), 2, tmp_path, [FAST_BCRYPT]) as cluster:
         etcdctl = [programs.peer("etcdctl-3.7.1"), f"--endpoints={cluster[0].client_url}"]
         for words in "user add root:secret", "user grant-role root root", "auth enable":
             subprocess.run([*etcdctl, *words.split()], check=True, capture_output=True)
@@ -559,3 +516,9 @@ def test_older_servers_with_users_are_reported(tmp_path, name):
         cluster[1].kill9()
         wait_until("the quorum is lost", lambda: not cluster[0].is_ready())
         wait_report(cluster[0], ["no_quorum"], "--user=root:secret", *SHORT_TIMEOUTS)
+
+
+@pytest.mark.full
+def test_hosts_that_cannot_be_read_from_etcd_are_unknown(etcd):
+    with Gateway(etcd.client_port) as gateway, gateway.refusing("KV/Range", UNAVAILABLE, "not now"):
+        assert wait_report(gateway.url, ["limited", "hosts_unknown"])["health"] == "ok"
