@@ -12,7 +12,7 @@ struct arguments {
 
 static const struct option_row rows[] = {
     {"watch", OPTION_BOOL, offsetof(struct arguments, watches), "false", 0, 0,
-     "Keep running, and follow the members. raftfs-renew.service does that too."},
+     "Deprecated: raftfs-renew.service already follows the members."},
 };
 
 static enum status run_endpoints(struct command_call *call, struct error *ret_error)

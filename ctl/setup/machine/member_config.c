@@ -137,7 +137,7 @@ enum status member_config_check_ca(const struct local_member *local, struct slic
     return error_set(ret_error, st,
                      "%.*s. This machine was set up as member %s. If that was a mistake, or it has left that cluster, stop its services "
                      "and set its settings and data aside, and then run the same command again. To do so: for unit in " MACHINE_MOUNT_UNIT
-                     " raftfs-members raftfs-renew raftfs-signer raftd; do %s $unit; done && mv " MACHINE_SERVER_DIR
+                     " raftfs-renew raftfs-signer raftd; do %s $unit; done && mv " MACHINE_SERVER_DIR
                      "%s%s \"$(mktemp -d /var/lib/raftfs-old.XXXXXX)\"",
                      (int)strcspn(cause.text, ";"), cause.text, local->host.name, manager_get_disable_command(),
                      access(CLIENT_DIR, F_OK) == 0 ? " " CLIENT_DIR : "", local->has_data ? " " MACHINE_DATA_DIR "/member" : "");
