@@ -129,23 +129,26 @@ def header_commands(path):
     return "\n".join(line.lstrip("# ") for line in path.read_text().splitlines() if line.startswith("#     docker "))
 
 
+def build_release_image(tag, commit, directory):
+    (directory / "usr/bin").mkdir(parents=True)
+    (directory / "released").mkdir()
+    for name in "raftd", "raftctl", "raftfs":
+        program = programs.copy_for_all(programs.peer(f"{name}-{commit}"), directory / "usr/bin" / name)
+        for words in map(str.split, subprocess.check_output(["ldd", program], text=True).splitlines()):
+            if words[1] == "=>" and words[0] not in GLIBC:
+                shutil.copy(words[2], directory / "released")
+    podman("build", f"--tag=raftfs:{tag}", "--file=-", directory, stdin=RELEASED_IMAGE)
+
+
 def build_images(directory):
-    """Builds the images raftfs:current, raftfs:released with the programs of 0.5.0, and nginx."""
+    """Builds the images raftfs:current, raftfs:previous, raftfs:released with the programs of 0.5.0, and nginx."""
     top = make_context(directory / "top")
     (top / "build-release").mkdir()
     shutil.copy(roots.release_file("raftfs-*-linux-amd64.tar.gz"), top / "build-release")
     podman(*shlex.split(header_commands(EXAMPLES / "Containerfile"))[1:], cwd=top)
     podman("tag", "raftfs", "raftfs:current")
-
-    old = directory / "released"
-    (old / "usr/bin").mkdir(parents=True)
-    (old / "released").mkdir()
-    for name in "raftd", "raftctl", "raftfs":
-        program = programs.copy_for_all(programs.peer(f"{name}-f649e04"), old / "usr/bin" / name)
-        for words in map(str.split, subprocess.check_output(["ldd", program], text=True).splitlines()):
-            if words[1] == "=>" and words[0] not in GLIBC:
-                shutil.copy(words[2], old / "released")
-    podman("build", "--tag=raftfs:released", "--file=-", old, stdin=RELEASED_IMAGE)
+    build_release_image("previous", "e79a464", directory / "previous")
+    build_release_image("released", "f649e04", directory / "released")
     podman("build", "--tag=docker.io/library/nginx:stable", "--file=-", top, stdin=NGINX)
 
 

@@ -64,7 +64,8 @@ def test_the_manifest_and_the_volumes_of_the_last_release(host):
     podman("tag", "raftfs:released", "raftfs")
     apply_as(host, RELEASED / "statefulset.yaml", 10001)
     host.run(f"{ROLLOUT}\nkubectl exec raftd-0 -- raftctl put /limit 10")
-    podman("tag", "raftfs:current", "raftfs")
-    apply_as(host, RELEASED / "statefulset.yaml", 10001)
-    assert host.run(f"{ROLLOUT}\nkubectl exec raftd-2 -- raftctl get /limit") == "10"
-    assert "0.5.0" not in host.run("kubectl exec raftd-2 -- raftd --version")
+    for image, replaced in ("previous", "0.5.0"), ("current", "0.11.0"):  # a rolling upgrade from 0.5.0 needs that step
+        podman("tag", f"raftfs:{image}", "raftfs")
+        apply_as(host, RELEASED / "statefulset.yaml", 10001)
+        assert host.run(f"{ROLLOUT}\nkubectl exec raftd-2 -- raftctl get /limit") == "10"
+        assert replaced not in host.run("kubectl exec raftd-2 -- raftd --version")

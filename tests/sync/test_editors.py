@@ -294,7 +294,7 @@ def test_the_rollback_at_a_deadline_installs_only_the_published_swap_file(raftd,
             assert set(texts(tmp_path / user / "sub")) == {"conf", ".conf.swo"}
 
 
-@pytest.mark.parametrize("case", ["opened", "closed", "0.7.0", "by 0.7.0"])
+@pytest.mark.parametrize("case", ["opened", "closed", "previous", "by previous"])
 def test_a_killed_rollout_is_resumed_despite_an_editor(node, publish, start, tmp_path, case):
     publish(ONE)
     host = start(node, "web", COUNT_RELOADS)
@@ -302,7 +302,7 @@ def test_a_killed_rollout_is_resumed_despite_an_editor(node, publish, start, tmp
         raftctl.run(node, "put", "/app/sub/.conf.swp", "open", "--mode=0600")
     wait_states(node, {"web": "applied"})
     words = "publish", fill(tmp_path / "next", TWO | {"new": ""}), "/app", "--waves=1", "--hold=1d"
-    program = programs.peer("raftctl-211a34f") if case == "0.7.0" else raftctl.find()
+    program = programs.peer("raftctl-e79a464") if case == "previous" else raftctl.find()
     with subprocess.Popen([program, *raftctl.command(node, *words, "--soak=1d")[1:]], stderr=subprocess.PIPE, text=True) as publisher:
         wait_soaking(publisher)
         publisher.kill()
@@ -310,7 +310,7 @@ def test_a_killed_rollout_is_resumed_despite_an_editor(node, publish, start, tmp
         raftctl.run(node, "put", "/app/sub/.conf.swp", "open", "--mode=0600")
     elif case == "closed":
         raftctl.run(node, "rm", "/app/sub/.conf.swp")
-    program = programs.peer("raftctl-211a34f") if case == "by 0.7.0" else raftctl.find()
+    program = programs.peer("raftctl-e79a464") if case == "by previous" else raftctl.find()
     with subprocess.Popen([program, *raftctl.command(node, *words, "--soak=0s")[1:]], stderr=subprocess.PIPE, text=True) as publisher:
         if "resuming" not in publisher.stderr.readline():
             publisher.kill()

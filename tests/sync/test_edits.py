@@ -11,6 +11,7 @@ import kv
 import programs
 import pytest
 import raftctl
+import unrecorded
 import servers
 from admin import Admin
 from conftest import CHECK, compact, once, paused, put, records, wait_soaking, wait_states
@@ -159,7 +160,7 @@ def test_a_source_that_has_caught_up_ends_the_state(node, publish, warning, stor
         pytest.param("publish 1; publish 2; expire 3; accept 4", marks=pytest.mark.full),
     ],
 )
-def test_a_plain_undo_passes_over_accepted_edits_as_in_0_7_0(node, tmp_path, history):
+def test_a_plain_undo_passes_over_accepted_edits_as_in_the_previous_release(node, tmp_path, history):
     def undo_all(program, path):
         def run(*words):
             return subprocess.call([program, *raftctl.command(node, *words)[1:]])
@@ -175,18 +176,7 @@ def test_a_plain_undo_passes_over_accepted_edits_as_in_0_7_0(node, tmp_path, his
                 wait_until("it is rolled back", lambda: kv.get(node, key) == b"2")
         return [(run("undo", path), kv.get(node, key)) for _ in range(3)]
 
-    assert undo_all(programs.peer("raftctl-211a34f"), "/old") == undo_all(raftctl.find(), "/new")
-
-
-def test_undo_passes_over_accepted_edits_after_0_7_0_has_written_the_records(node, publish, stored, tmp_path):
-    for text in "12":
-        publish({"limit": text})
-    put(node, b"/app/limit", b"3")
-    publish({"limit": "3"})
-    words = raftctl.command(node, "publish", fill(tmp_path / "old", {"limit": "4"}), "/app")[1:]
-    subprocess.run([programs.peer("raftctl-211a34f"), *words], check=True)
-    for text in "31":
-        assert attempt(node, "undo", "/app").returncode == 0 and stored() == {"limit": text}
+    assert undo_all(programs.peer("raftctl-e79a464"), "/old") == undo_all(raftctl.find(), "/new")
 
 
 @pytest.mark.parametrize(("last", "clean"), [(b"edit", "good"), (b"typo", "edit")])
@@ -390,17 +380,16 @@ def test_a_directory_that_its_publication_lacks_is_not_erased(raftd, node, publi
     publish({"limit": "1"})
     put(node, b"/app/own/limit", b"1")
     with servers.Node(raftd, fill(tmp_path / "standby", {})) as standby, node.channel() as channel:
-        for key in *kv.scan(channel, b"\0attr:"), b"/app/limit":  # as make-mirror copies a publication of 0.6.0
+        for key in *kv.scan(channel, b"\0attr:"), b"/app/limit":  # as make-mirror copies a publication without a record
             put(standby, key, kv.get(node, key))
         for store, path in (standby, "/app"), (node, "/app/own"):
             assert "no record of a live publication" in raftctl.refusal(store, "undo", path, "--edits")
             assert raftctl.run(store, "get", f"{path}/limit") == "1"
 
 
-def test_hidden_publications_of_0_6_0_are_not_taken_back(node, publish, warning, tmp_path):
+def test_hidden_publications_without_a_record_are_not_taken_back(node, publish, warning, tmp_path):
     publish({"limit": "1"})
-    words = raftctl.command(node, "publish", fill(tmp_path / "old", {"limit": "2"}), "/app")[1:]
-    subprocess.run([programs.peer("raftctl-8b91541"), *words], check=True)
+    unrecorded.run(node, "publish", fill(tmp_path / "old", {"limit": "2"}), "/app").check_returncode()
     raftctl.run(node, "put", "/app/new", "")
     assert "without a record" in raftctl.refusal(node, "undo", "/app", "--edits") and not warning({"limit": "3", "new": ""})
 

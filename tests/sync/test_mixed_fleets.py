@@ -417,18 +417,17 @@ def test_a_user_of_one_prefix_rolls_out_to_the_reader_of_a_subdirectory(raftd, s
 
 
 @pytest.mark.full
-def test_release_0_4_0_takes_part_on_both_sides(node, publish, fleet, begin, tmp_path):
+def test_the_previous_release_takes_part_on_both_sides(node, publish, fleet, begin, tmp_path):
     def released(*words):
-        return [programs.peer("raftctl-cd66bab"), *raftctl.command(node, *words)[1:]]
+        return [programs.peer("raftctl-e79a464"), *raftctl.command(node, *words)[1:]]
 
     publish({"c": "1 ", "web/c": "1 "})
     (new,) = fleet("new", RECORD, *HEALTH)
     with subprocess.Popen(released("sync", "/app/web", tmp_path / "old", "--name=old", "--settle=0s", syncing.LONG_TTL)) as old:
         try:
             wait_until("it has reported", lambda: listed(node, "/app/web"))
-            assert "not covered: host old (/app/web)" in end(begin({"c": "1 ", "web/c": "2 "}, "--check-only"))[1]
+            assert "not covered" not in end(begin({"c": "1 ", "web/c": "2 "}, "--check-only"))[1]
             publisher = begin({"c": "2 ", "web/c": "2 "}, "--waves=1", "--soak=1d")
-            read_until(publisher, "note: raftctl 0.4.0")
             read_until(publisher, "soaking")
             assert texts(tmp_path / "old") == {"c": "2 "} and raftctl.run(node, "get", "/app/web/c") == "1 "
             publisher.terminate()

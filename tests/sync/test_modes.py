@@ -417,7 +417,7 @@ def test_repair_restores_the_files_and_reloads(node, publish, start, tmp_path, c
         assert texts(host.dir) == {"limit": "1"}
 
 
-# ---- release 0.3.0 ----
+# ---- state directories of release 0.3.0 ----
 
 
 def run_released(node, *words):
@@ -445,15 +445,3 @@ def test_the_originals_survive_a_crash_of_0_3_0_in_its_first_reload(node, publis
     (state / "manifest").rename(state / "next")  # as after a crash right after the exchange
     assert "nothing to change" in once(node, copy, f"--reload=touch {tmp_path}/reloaded")
     assert texts(state / "original") == {"mine": "precious"} and (tmp_path / "reloaded").exists()
-
-
-@pytest.mark.full
-def test_raftctl_0_3_0_does_not_count_a_modified_host_as_applied(node, start, clock):
-    put(node, b"/app/limit", b"1")
-    host = start(node, "host", clock=clock)
-    wait_states(node, {"host": "applied"})
-    assert " applied " in run_released(node, "rollout", "/app").stdout
-    edit_in_secret(host)
-    wait_with(clock, "it is modified", lambda: states(node) == {"host": "modified"})
-    listed = run_released(node, "rollout", "/app").stdout
-    assert " pending " in listed and "modified on the host: limit" in listed

@@ -26,7 +26,7 @@ def write_other_keys(node, count=OTHER_WRITES):
 
 
 def test_only_the_changes_of_the_directory_are_read(node, publish, tmp_path):
-    """The oracle is release 0.8.0, whose member reads every revision, on the same data."""
+    """The oracle is the previous release, on the same data."""
     first = publish({"limit": "1", "sub/conf": "1", "gone": "1"})
     second = publish({"limit": "2", "sub/conf": "1", "gone": "1"}, "--message=Second")
     for edit in "put /app/limit 3", "rm /app/gone", "put /app/sub/conf 1 --mode=0600", "put /app/tmp 1", "rm /app/tmp":
@@ -43,10 +43,10 @@ def test_only_the_changes_of_the_directory_are_read(node, publish, tmp_path):
 
     results = {command: run(raftctl.find(), command) for command in commands}
     node.stop()
-    node.program = programs.peer("raftd-9b0bbb1")
+    node.program = programs.peer("raftd-e79a464")
     node.start()
     for command, (output, reads) in results.items():
-        assert output == run(programs.peer("raftctl-9b0bbb1"), command)[0]
+        assert output == run(programs.peer("raftctl-e79a464"), command)[0]
         assert reads < OTHER_WRITES / 2, command
 
 
@@ -66,7 +66,7 @@ class Scanning(Gateway):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("peer", [None, "raftd-9b0bbb1", "etcd-3.7.1"])
+@pytest.mark.parametrize("peer", [None, "etcd-3.7.1"])
 def test_log_outlasts_its_timeout_while_the_member_scans(raftd, tmp_path, peer):
     with servers.Node(programs.peer(peer) if peer else raftd, tmp_path) as node, Scanning(node.client_port, probes=6) as gateway:
         put(node, b"/app/limit", b"1")

@@ -157,7 +157,7 @@ def test_they_outlive_their_first_and_their_last_publisher(node, team, name):
     assert records(node, "--user=host:secret") == []
 
 
-@pytest.mark.parametrize("peer", [None, *(pytest.param(name, marks=pytest.mark.full) for name in ("etcd-3.7.1", "raftd-8b91541"))])
+@pytest.mark.parametrize("peer", [None, pytest.param("etcd-3.7.1", marks=pytest.mark.full)])
 def test_they_go_with_their_directory(raftd, tmp_path, peer):
     paths = "/app", "/app", "/app/web", "/apple"
     with servers.Node(programs.peer(peer) if peer else raftd, tmp_path) as node:
@@ -185,14 +185,11 @@ def test_they_are_in_a_backup(node, publish, tmp_path):
     assert [raftctl.run(node, "undo", "/app") and raftctl.run(node, "get", "/app/limit") for _ in range(2)] == ["2", "1"]
 
 
-def test_the_current_revision_stands_for_a_staged_commit(node, publish):
-    for digit in "12":
-        publish(dict.fromkeys("ab", digit * 1_000_000))
-    raftctl.run(node, "revert", current_revision(node))
-    assert set(raftctl.run(node, "get", "/app/a")) == {"1"}
-    publish({"a": "3"}, "--confirm=1h", path="/small")
-    raftctl.run(node, "confirm")
+def test_a_staged_commit_is_reverted_by_its_own_revision_and_not_by_that_of_its_record(node, publish):
+    _, published = (publish(dict.fromkeys("ab", digit * 1_000_000)) for digit in "12")
     assert "changed nothing" in raftctl.refusal(node, "revert", current_revision(node))
+    raftctl.run(node, "revert", published)
+    assert set(raftctl.run(node, "get", "/app/a")) == {"1"}
 
 
 def test_they_are_no_chunks_and_their_lease_ends_with_them(node, publish):

@@ -430,16 +430,16 @@ def test_only_root_can_make_hosts_keep_their_files(node, start, restored):
 
 @pytest.mark.full
 @pytest.mark.usefixtures("users")
-def test_release_0_5_0_loads_the_backup_but_its_state_directory_keeps_the_files(node, start, restored, tmp_path):
+def test_a_state_directory_of_release_0_5_0_keeps_the_files(node, start, restored, tmp_path):
     def released(name):
         (tmp_path / name).mkdir(exist_ok=True)
         words = raftctl.command(node, "sync", "/app", tmp_path / name / "app", "--once", READER)[1:]
         subprocess.run([programs.peer("raftctl-f649e04"), *words], check=True)
         return syncing.texts(tmp_path / name / "app")
 
-    assert released("old") == released("upgraded") == TWO
+    assert released("upgraded") == TWO
     with restored():
         create_keep_lease(node)
     host = start(node, "upgraded", READER)
     wait_states(node, {"upgraded": "rejected"}, ROOT)
-    assert (released("old"), syncing.texts(host.dir)) == (ONE, TWO)
+    assert syncing.texts(host.dir) == TWO

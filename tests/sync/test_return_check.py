@@ -3,7 +3,9 @@
 
 import contextlib
 import itertools
+import json
 import os
+import re
 import signal
 import subprocess
 
@@ -12,10 +14,10 @@ import pytest
 import raftctl
 import syncing
 import tiers
-from conftest import CHECK, wait_states
+from conftest import CHECK, put, wait_states
 from signatures import Key, needs_ssh_keygen
 from syncing import fill, texts
-from waiting import wait_until
+from waiting import PATIENCE_SECONDS, wait_until
 
 HEALTH = '--health=! grep sick "$RAFTFS_DIR"/limit'
 WARNING = "may not return: "
@@ -159,18 +161,40 @@ def test_a_host_that_has_lost_its_local_changes_is_named(node, publish, start, t
         assert "host a has the proven files, but has lost its local changes" in publisher.stderr.read()
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("options", [["--wait"], ["--confirm=1h"], ENDS["waves"]], ids=["wait", "confirm", "waves"])
-def test_the_obstacles_of_release_0_5_0_are_derived_from_its_reports(node, publish, tmp_path, options):
+def report_as_release_0_5_0(node, **fields):
+    """Its host "old" has seen every revision of the test, so no command waits for it."""
+    report = {"format": 2, "dir": "/srv/app", "revision": 1000, "seen": 1000, "waves": 1, **fields}
+    put(node, b"rollout:/app//old", json.dumps(report).encode())
+    put(node, b"rollout:/app//old/alive", b"")
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "publish NEXT /app --wait",
+        "publish NEXT /app --wait --dry-run",
+        "publish NEXT /app --confirm=1h",
+        "publish NEXT /app --check-only",
+        "publish NEXT /app --waves=1 --soak=0s",
+        "publish SAME /app --wait",
+        "undo /app --wait",
+    ],
+)
+def test_a_host_with_an_older_report_gets_one_line(node, publish, start, tmp_path, words):
+    publish({"limit": "0"})
     publish({"limit": "1"})
-    with contextlib.ExitStack() as stack:
-        for name, *flags in ("fine", CHECK), ("edited", CHECK), ("behind", "--check=grep 2 limit"):
-            words = raftctl.command(node, "sync", "/app", tmp_path / name, f"--name={name}", syncing.LONG_TTL, *flags)[1:]
-            stack.callback(stack.enter_context(subprocess.Popen([programs.peer("raftctl-f649e04"), *words])).terminate)
-        wait_states(node, {"fine": "applied", "edited": "applied", "behind": "rejected"})
-        (tmp_path / "edited" / "limit").write_text("edited")
-        wait_states(node, {"fine": "applied", "edited": "modified", "behind": "rejected"})
-        status, output = attempt(node, tmp_path, {"limit": "2"}, *options)
-    lines = output.splitlines()
-    assert status == 0 and "host behind does not run" in lines[0] and "host edited has local changes" in lines[1], output
-    assert output.count(WARNING) == 2 and "--force has replaced" in lines[2] and output.count("--force") == 1, output
+    start(node, "new", HEALTH)
+    wait_states(node, {"new": "applied"})
+    report_as_release_0_5_0(node)
+    sources = {"SAME": tmp_path / "source", "NEXT": fill(tmp_path / "next", {"limit": "2"})}
+    command = raftctl.command(node, *(sources.get(word, word) for word in words.split()))
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=True)
+    lines = [line for line in done.stderr.splitlines() if re.search(r"\bold\b", line)]
+    assert lines == ["not covered: host old runs a raftctl before 0.6.0; upgrade it"]
+
+
+def test_the_failure_of_a_host_with_an_older_report_is_named_too(node, publish, tmp_path):
+    publish({"limit": "1"})
+    report_as_release_0_5_0(node, error="bad syntax")
+    status, output = attempt(node, tmp_path, {"limit": "2"}, "--wait")
+    assert status == 1 and re.search("host old rejected .*bad syntax.*rolled back", output), output

@@ -431,9 +431,8 @@ def test_a_staged_commit_is_signed_too(node, publish, key, tmp_path):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("release", ["d41f0b5", "cd66bab"])
-def test_released_syncs_work_on_a_signed_directory_and_read_the_reports(node, publish, start, key, tmp_path, release):
-    program = programs.peer(f"raftctl-{release}")
+def test_released_syncs_work_on_a_signed_directory_and_read_the_reports(node, publish, start, key, tmp_path):
+    program = programs.peer("raftctl-e79a464")
     publish({"limit": "1"}, key.sign)
     old, _ = start(node, "old"), start(node, "new", key.verify)
     old.close()

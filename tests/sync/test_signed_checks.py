@@ -58,29 +58,6 @@ def test_the_signature_of_a_check_is_not_valid_for_a_publication(node, publish, 
     assert [texts(host.dir) for host in hosts] == [{"sub/limit": "1"}, {"limit": "1"}]
 
 
-@pytest.mark.full
-def test_checks_between_this_release_and_0_5_0(node, publish, start, key, tmp_path):
-    released = programs.peer("raftctl-f649e04")
-    publish({"limit": "1"}, key.sign)
-    start(node, "old", key.verify, program=released)
-    wait_row(node, "old", "applied", "ci")
-    check = ("publish", fill(tmp_path / "source", {"limit": "2"}), "/app", key.sign, "--check-only")
-    assert "0.6.0 if that host verifies" in attempt(node, *check).stderr
-    start(node, "new", key.verify)
-    start(node, "plain", program=released)
-    wait_row(node, "new", "applied", "ci")
-    wait_row(node, "plain", "applied", None)
-    done = attempt(node, *check)
-    assert done.returncode == 0 and "2 hosts would change" in done.stdout and "not covered: host old runs raftctl 0.5.0" in done.stderr, done
-    signature = candidate_signature(node)
-    assert "3 hosts would change" in attempt(node, *check, executable=released).stdout
-
-    put(node, b"/app/limit", b"2")
-    put(node, f"/app/{SIGNATURE}".encode(), signature)
-    wait_row(node, "old", "rejected", "ci", "is not a valid signature")
-    assert "applied on 3 hosts" in raftctl.run(node, *check[:-1], "--waves=1,100%", "--soak=0s")
-
-
 @pytest.fixture
 def db(node, publish, start, key, tmp_path):
     """The host of /app/db. Another one syncs /app/web, whose rendered files differ each time. The source changes only db."""

@@ -24,9 +24,7 @@ PADDING = "x" * 150  # long names make the listing of a small tree large
 FILES = {f"sub/d{i // 20}/{PADDING}{i % 20}": "0" for i in range(400)} | {"limit": "0", "sub/limit": "0"}
 LISTING_BYTES = sum(map(len, FILES))
 ROOT = "--user=root:secret"
-all_stores = pytest.mark.parametrize(
-    "node", tiers.variants(["raftd", "etcd-3.7.1", "raftd-d41f0b5", "raftd-8b91541"], ["raftd"]), indirect=True
-)
+all_stores = pytest.mark.parametrize("node", tiers.variants(["raftd", "etcd-3.7.1"], ["raftd"]), indirect=True)
 
 
 @pytest.fixture

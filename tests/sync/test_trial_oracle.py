@@ -34,8 +34,8 @@ def is_fair(scenario, flaw):
     ids=["reach", "success", "return", "truth"],
 )
 def test_release_0_4_0_breaks_the_promise(raftd, tmp_path, clock, mode, flaw, finding):
-    old = {draw.CURRENT: programs.peer(trial.PEERS[draw.RELEASE_4])}
-    scenarios = (draw.draw(seed, mode, has_releases=False) for seed in SEEDS)
+    old = {draw.CURRENT: programs.peer("raftctl-cd66bab")}
+    scenarios = (draw.draw(seed, mode) for seed in SEEDS)
     with servers.Node(raftd, tmp_path, clock=clock) as node:
         for scenario in (scenario for scenario in scenarios if is_fair(scenario, flaw)):
             run = trial.Trial(node, tmp_path / f"seed{scenario.seed}", scenario, old)
@@ -61,7 +61,7 @@ BROKEN_AFTER_SECONDS = 10  # for a promise that the release never fulfils
 
 def run_fixed_seed(promise, raftd, program, directory, clock, **options):
     mode, seed = FIXED_SEEDS[promise]
-    scenario = draw.draw_way_back(draw.draw(seed, mode, has_releases=False))
+    scenario = draw.draw_way_back(draw.draw(seed, mode))
     with trial.start_node(raftd, directory, clock) as node:
         trial.Trial(node, directory / f"seed{seed}", scenario, {draw.CURRENT: program}, **options).run()
 

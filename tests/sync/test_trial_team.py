@@ -10,16 +10,12 @@ import tiers
 import trial
 import trial_person
 import trial_team
-from programs import peer
 from trial_draw import CURRENT
 
 
-@pytest.mark.parametrize("release", [None, "8b91541"] if tiers.TIER == tiers.QUICK else ["8b91541"])
-def test_two_operators_leave_whole_versions_and_true_records(raftd, tmp_path, clock, release):
-    programs = {CURRENT: raftctl.find(), trial_team.RELEASE_6: release and peer(f"raftctl-{release}")}
-
+def test_two_operators_leave_whole_versions_and_true_records(raftd, tmp_path, clock):
     def make(node, home, seed):
-        return trial_team.TeamTrial(node, home, trial_team.draw_team(seed, all(programs.values())), programs)
+        return trial_team.TeamTrial(node, home, trial_team.draw_team(seed, True), trial.find_programs())
 
     trial.run_each(raftd, tmp_path, clock, make, tiers.size(3, 20))
 

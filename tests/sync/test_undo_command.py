@@ -7,6 +7,7 @@ import subprocess
 import programs
 import pytest
 import raftctl
+import unrecorded
 from conftest import compact, once, paused, put, records, wait_soaking, wait_states
 from signatures import Key, attempt, needs_ssh_keygen
 from syncing import fill, texts
@@ -78,7 +79,7 @@ def test_it_stops_waves_and_changes_no_file(node, publish, start, begin, tmp_pat
     host = start(node, "a")
     wait_states(node, {"a": "applied"})
     wait_soaking(publisher := begin("publish", fill(tmp_path / "next", {"limit": "3"}), "/app", "--waves=1", "--soak=1d"))
-    last = raftctl.run(node, "log", "/app", "--limit=1").partition(" ")[0]  # as in the tutorial of 0.6.0
+    last = raftctl.run(node, "log", "/app", "--limit=1").partition(" ")[0]
     assert "run raftctl undo /app/" in raftctl.refusal(node, "revert", last, "/app", "--wait")
     assert "is an earlier change" in attempt(node, "revert", good, "--dry-run").stderr
     assert "the rollout is aborted" in undo(node, "--wait") and texts(host.dir) == {"limit": "2"}
@@ -184,21 +185,18 @@ def test_it_says_when_the_previous_files_are_gone(node, publish):
     assert "has been compacted" in raftctl.refusal(node, "undo", "/app") and limit(node) == "2"
 
 
-def test_it_undoes_the_publications_of_release_0_6_0(node, publish, tmp_path):
-    old = programs.peer("raftctl-8b91541")
+def test_it_undoes_publications_without_a_record(node, publish, tmp_path):
     publish({"limit": "1"})
     for text in "23":
-        subprocess.run([old, *raftctl.command(node, "publish", fill(tmp_path / "old", {"limit": text}), "/app")[1:]], check=True)
+        unrecorded.run(node, "publish", fill(tmp_path / "old", {"limit": text}), "/app").check_returncode()
     assert [undo(node) and limit(node) for _ in range(2)] == ["2", "1"]
 
 
 @pytest.mark.parametrize(("count", "ending"), [(4, "rollback"), (4, "new file"), (0, "rollback")])
-def test_it_refuses_if_publications_of_0_6_0_are_hidden(node, publish, start, tmp_path, count, ending):
+def test_it_refuses_if_publications_without_a_record_are_hidden(node, publish, start, tmp_path, count, ending):
     def publish_old(text, *options):
-        words = raftctl.command(node, "publish", fill(tmp_path / "old", {"limit": text}), "/app", *options)[1:]
-        return raftctl.revision(subprocess.run([old, *words], capture_output=True, text=True, check=False).stdout)
+        return raftctl.revision(unrecorded.run(node, "publish", fill(tmp_path / "old", {"limit": text}), "/app", *options).stdout)
 
-    old = programs.peer("raftctl-8b91541")
     publish({"limit": "oldest"})
     revisions = [publish({"limit": "0"}), *(publish_old(str(i + 1)) for i in range(count))]
     if ending == "rollback":

@@ -380,26 +380,6 @@ def test_a_reader_of_a_subdirectory_returns_from_an_unconfirmed_version(raftd, s
             assert loaded(host) == ["1", "2", "1"]
 
 
-@pytest.mark.full
-def test_release_0_3_0_never_sees_a_candidate_and_reads_the_new_reports(node, fleet, soaking, roll, tmp_path):
-    def released(*words):
-        return [programs.peer("raftctl-d41f0b5"), *raftctl.command(node, *words)[1:]]
-
-    fleet("a")
-    reload = f"--reload=cat $RAFTFS_DIR/limit >> {tmp_path}/old.loaded"
-    with subprocess.Popen(released("sync", "/app", tmp_path / "old", "--name=0old", "--settle=0s", syncing.LONG_TTL, reload)) as old:
-        try:
-            wait_states(node, {"0old": "applied", "a": "applied"})
-            soaking().kill()
-            assert "pending" in subprocess.check_output(released("rollout", "/app"), text=True)
-            assert (tmp_path / "old.loaded").read_text() == "1"
-            assert "not in the waves: host 0old runs raftctl 0.3.0" in roll(TWO, "1,100%")[1] and (tmp_path / "old.loaded").read_text() == "12"
-            words = "publish", fill(tmp_path / "source", ONE), "/app", "--wait"
-            assert "applied on 2 hosts" in subprocess.check_output(released(*words), text=True)
-        finally:
-            old.terminate()
-
-
 @pytest.mark.parametrize("options", [["--waves=2", "--soak=0s"], ["--wait"]], ids=["waves", "wait"])
 def test_publish_names_a_host_whose_reload_hangs(node, publish, start, tmp_path, host_clock, options):
     publish(ONE)

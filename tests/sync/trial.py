@@ -31,7 +31,7 @@ from trial_fleet import PASSWORD, Fleet, Host, has_flaw
 from trial_signer import Signer
 from waiting import PATIENCE_SECONDS
 
-PEERS = {draw.RELEASE_4: "raftctl-cd66bab", draw.RELEASE_3: "raftctl-d41f0b5"}
+PREVIOUS_RAFTCTL = "raftctl-e79a464"
 LOCK_SECONDS = 15  # for which the lock of a killed publisher lasts
 SCAN_SECONDS = 31  # within which a host notices an edit
 DEADLINE_MARGIN_SECONDS = 10
@@ -262,7 +262,7 @@ class Trial:
 
     def edit_hosts(self, change):
         for host in self.fleet.hosts:
-            if host.name in change.edits and host.is_reachable and host.plan.release == draw.CURRENT:
+            if host.name in change.edits and host.is_reachable:
                 host.edit(change.edits[host.name])
                 host.clock.advance(SCAN_SECONDS * change.are_edits_noticed)
 
@@ -336,7 +336,7 @@ class Trial:
     def leave_cut_off(self, p):
         """Gives the victim of a failed change the time to protect itself."""
         is_candidate = p.change.mode == draw.WAVES and "nothing was published" in p.error
-        if p.victim.plan.release != draw.CURRENT or not p.is_rolled_back or not p.has_any(p.disks[p.victim], p.victim):
+        if not p.is_rolled_back or not p.has_any(p.disks[p.victim], p.victim):
             return
         if is_candidate:
             self.eventually(lambda: undo.judge_sick_canary(p, p.victim))
@@ -345,7 +345,7 @@ class Trial:
 
     def decide(self, p):
         """Confirms the publication, or lets the cluster roll it back. Returns the store's files."""
-        hosts = [host for host in p.users if host.is_reachable and host.plan.release == draw.CURRENT and host is not p.victim]
+        hosts = [host for host in p.users if host.is_reachable and host is not p.victim]
         locked_out = hosts[p.change.fault_at % len(hosts)] if hosts and p.change.locks_out else None
         if locked_out:
             self.fleet.journal.append(f"fault: {draw.CUT} {locked_out}")
@@ -431,12 +431,14 @@ def run_each(raftd, directory, clock, make, count):
                 raise
 
 
-def run_seeds(raftd, directory, clock, mode, count):
-    """Old syncs take part if their releases are built."""
-    programs = {release: servers.find_peer(name) for release, name in PEERS.items()} | {draw.CURRENT: raftctl.find()}
+def find_programs():
+    """Returns the raftctl of each release. This release stands in for the previous one if that is not built."""
+    return {draw.CURRENT: raftctl.find(), draw.PREVIOUS: servers.find_peer(PREVIOUS_RAFTCTL) or raftctl.find()}
 
+
+def run_seeds(raftd, directory, clock, mode, count):
     def make(node, home, seed):
-        scenario = draw.draw(seed, mode, all(programs.values()))
-        return Trial(node, home, draw.draw_way_back(scenario) if seed % 4 else scenario, programs)
+        scenario = draw.draw_releases(draw.draw(seed, mode))
+        return Trial(node, home, draw.draw_way_back(scenario) if seed % 4 else scenario, find_programs())
 
     run_each(raftd, directory, clock, make, count)

@@ -13,7 +13,7 @@ EXTRAS = "app/notes", "app/web/résumé"  # a change adds or deletes them, and n
 FOREIGN, RIVAL = "app/web/foreign", "app/rival/file"  # of other writers
 FILES = "base", *CONFIGS, *EXTRAS, FOREIGN, RIVAL
 
-CURRENT, RELEASE_4, RELEASE_3 = "current", "0.4.0", "0.3.0"
+CURRENT, PREVIOUS = "current", "previous"
 WAVES, WAIT, CHECK_ONLY = "--waves", "--wait", "--check-only"
 REVERT, REVERT_TO = REVERTS = "revert", "revert --to"  # the flaw is published without --wait, and then reverted with it
 
@@ -111,28 +111,23 @@ class Scenario:
     signing: str | None = None
     writable: str | None = None  # the directory of the publisher's user; None without authentication
     sees_parent: bool = True  # that user may read the reports of the root's hosts
+    is_mixed: bool = False  # draw_releases may give hosts the previous release
 
     def __str__(self):
         settings = {name: value for name, value in vars(self).items() if name not in ("hosts", "changes")}
         return "\n".join(map(str, [settings, *self.hosts, *self.changes]))
 
 
-def draw_host(rng, path, releases):
+def draw_host(rng, path):
     host = HostPlan("", path, has_check=rng.random() < 0.8, has_health=rng.random() < 0.9, can_restart=rng.random() < 0.5)
-    if releases and rng.random() < 0.35:
-        host.release = rng.choice(releases)
-    if host.release == RELEASE_3 and host.is_file:
-        host.release = RELEASE_4
-    if host.release == RELEASE_3:
-        host.has_health = False
-    elif not host.is_file:
+    if not host.is_file:
         host.is_in_place = rng.random() < 0.15
         if rng.random() < 0.25:
             host.renders = rng.choice([name for name in CONFIGS if is_below(name, path)])
     return host
 
 
-def draw_hosts(rng, config, releases):
+def draw_hosts(rng, config):
     """The first host is an ordinary one that uses `config`, so that every change has a host that can prove it."""
     near = [APP, APP, config.rpartition("/")[0], config]
     anywhere = [*near, "", "app/web", "app/db", *CONFIGS]
@@ -140,7 +135,7 @@ def draw_hosts(rng, config, releases):
     paths = [hosts[0].path] * rng.randint(1, 2)
     for _ in range(rng.randint(1, 2)):
         paths += [rng.choice(anywhere)] * rng.randint(1, 2)
-    hosts += [draw_host(rng, path, releases) for path in paths]
+    hosts += [draw_host(rng, path) for path in paths]
     if rng.random() < 0.5:  # a host of APP that would pass as a canary, because `config` does not concern it
         other = rng.choice([name for name in CONFIGS if name != config])
         hosts.append(HostPlan("", other) if other == "app/main" and rng.random() < 0.5 else HostPlan("", APP, renders=other))
@@ -172,15 +167,24 @@ def draw_change(rng, mode, config, hosts, must_be_good):
     )
 
 
-def draw(seed, first_mode, has_releases):
+def draw_releases(scenario):
+    """Lets some hosts run the previous release. It has its own random numbers, so the rest of a seed is the same without it."""
+    rng = random.Random(f"releases {scenario.seed}")
+    for host in scenario.hosts if scenario.is_mixed else []:
+        host.release = PREVIOUS if rng.random() < 0.35 else CURRENT
+    return scenario
+
+
+def draw(seed, first_mode):
     """Returns the Scenario of a seed. Its first change is published with first_mode, or only checked before that."""
     rng = random.Random(f"{first_mode} {seed}")
     config = rng.choice(CONFIGS)
-    releases = rng.choice([[], [], [RELEASE_4], [RELEASE_4, RELEASE_3]])
-    hosts = draw_hosts(rng, config, releases if has_releases else [])
+    is_mixed = rng.randrange(4) >= 2
+    hosts = draw_hosts(rng, config)
     sick_files = [config] * (rng.random() < 0.1)
     modes = [CHECK_ONLY] * (rng.random() < 0.15) + [first_mode] + [rng.choice([WAVES, WAIT])] * (rng.random() < 0.4)
-    return Scenario(seed, hosts, sick_files, [draw_change(rng, mode, config, hosts, bool(sick_files)) for mode in modes])
+    changes = [draw_change(rng, mode, config, hosts, bool(sick_files)) for mode in modes]
+    return Scenario(seed, hosts, sick_files, changes, is_mixed=is_mixed)
 
 
 # ---- the way back ----
@@ -189,7 +193,6 @@ def draw(seed, first_mode, has_releases):
 def draw_first_version(scenario):
     scenario.is_first, scenario.sick_files = True, []
     for host in scenario.hosts:
-        host.release = CURRENT
         host.condition = None if host.condition == ILL else host.condition
         if host.is_file:  # without a key, only the local file tells sync that its path is no directory
             host.has_package = host.is_forced = True
@@ -202,7 +205,7 @@ def draw_first_version(scenario):
 def draw_signatures(rng, scenario):
     scenario.signing = rng.choice([KEY, CERTIFICATE])
     for host in scenario.hosts:
-        host.verifies = host.release == CURRENT and is_below(host.path, APP) and rng.random() < 0.8
+        host.verifies = is_below(host.path, APP) and rng.random() < 0.8
     for change in scenario.changes:
         change.fault = None if change.fault in WRITERS else change.fault  # they have no key
         if not scenario.is_first and rng.random() < 0.6:
@@ -252,7 +255,7 @@ def draw_way_back(scenario):
     else:
         scenario.shapes = [shape for shape in SHAPES if rng.random() < 0.4]
     for host in scenario.hosts:
-        if host.release == CURRENT and not host.has_package and rng.random() < 0.4:
+        if not host.has_package and rng.random() < 0.4:
             host.is_in_place = not host.is_file and rng.random() < 0.6
             host.is_forced = not host.is_in_place or rng.random() < 0.8
             host.has_package = True

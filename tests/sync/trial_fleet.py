@@ -36,7 +36,7 @@ from trial_draw import (
     INVALID,
     LATE,
     PICKY,
-    RELEASE_3,
+    PREVIOUS,
     RIVAL,
     SICK,
     STALL,
@@ -128,7 +128,8 @@ class Host:
         self._deleted = {}  # by an edit
         if plan.has_package:
             self._install_package()
-        self.loader = Loader(self.dir) if program == raftctl.find() else None  # releases up to 0.9.0 return files with their old times
+        keeps_times = plan.release == PREVIOUS or program == raftctl.find()  # unlike the releases that test the oracle
+        self.loader = Loader(self.dir) if keeps_times else None
         self.seconds = Seconds(self.dir)
 
     def __repr__(self):
@@ -256,8 +257,7 @@ class Host:
         self.end_lease()
 
     def nudge(self):
-        if self.plan.release != RELEASE_3:  # SIGHUP ends that release
-            self.process.send_signal(signal.SIGHUP)
+        self.process.send_signal(signal.SIGHUP)
 
     def recover(self):
         if self.link:

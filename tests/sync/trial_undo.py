@@ -10,7 +10,7 @@ Rights:   Signatures and narrow rights weaken no other check, or publish names t
 
 import re
 
-from trial_draw import CHECK_ONLY, CRASH, CURRENT, CUT, LATE, LOSE, MISSING, NUDGE, RIVAL, SECOND_PUBLISHER, SIGNALS, is_below
+from trial_draw import CHECK_ONLY, CRASH, CUT, LATE, LOSE, MISSING, NUDGE, RIVAL, SECOND_PUBLISHER, SIGNALS, is_below
 from trial_fleet import PACKAGE, has_flaw
 from trial_oracle import HOST, Excuses
 
@@ -19,7 +19,7 @@ PROMISES = "Disk", "Way back", "Revert", "Offline", "Rights"
 OTHER_DISK = Excuses("a host's directory is not as before", "other_write stranded repair_at_restart repair_by_other_write")
 STAYS_OFFLINE = Excuses("a host that is cut off keeps the change", "stranded")
 REVERT_FAILS = Excuses("a host fails a revert", "missing lost obstructed distrusts cannot_load")
-NOT_HEALED = Excuses("a revert does not heal a host", "obstructed distrusts edited old_release_switches_back")
+NOT_HEALED = Excuses("a revert does not heal a host", "obstructed distrusts edited")
 
 
 def difference(before, now):
@@ -36,7 +36,7 @@ def is_comparable(p, host):
     foreign = [*p.written, *[RIVAL] * (p.fault == SECOND_PUBLISHER)]
     repairs = [CRASH, NUDGE]
     if p.has_recovered:
-        repairs += [LOSE] if host.plan.release == CURRENT else [LOSE, CUT]  # until 0.6.0, a reconnection repaired edits too
+        repairs += [LOSE]
     return not OTHER_DISK(
         other_write=any(map(host.plan.uses, foreign)),
         stranded=p.is_stranded(host),
@@ -157,6 +157,5 @@ def judge_healing(p, good_trees):
             obstructed=host.is_obstructed,
             distrusts=host.plan.verifies and p.change.key_event,
             edited=host.is_edited,
-            old_release_switches_back=host.plan.release != CURRENT and host.service.has_failed_to_load,
         ):
             yield f"Revert: {host} has {difference(published(good_trees[host]), now)}"

@@ -7,13 +7,14 @@ import kv
 import programs
 import pytest
 import raftctl
+import unrecorded
 import web
 from conftest import page, put
 from waiting import wait_until
 from web import b64
 
 pytestmark = pytest.mark.full
-# The steps of each history, and the files that are edited at its end. "old" is raftctl 0.6.0, which writes no records.
+# The steps of each history, and the files that are edited at its end. "old" writes no record.
 HISTORIES = {
     "publish 1; publish 2; undo; publish 3; revert": "",
     "publish 1; old 2; old 3 --message=why; publish 4; undo": "",
@@ -56,7 +57,7 @@ def take_step(deployment, verb, *words):
     node, records = deployment.node, f"\0stage:/app/\0{6:024}"
 
     def old(*arguments):
-        subprocess.run([programs.peer("raftctl-8b91541"), *raftctl.command(node, *arguments)[1:]], check=True)
+        unrecorded.run(node, *arguments).check_returncode()
 
     def files(text):
         return deployment.source({"conf": text, "sub/conf": "1"})

@@ -40,11 +40,10 @@ def grant_read(node, role, prefix):
     node.call(AUTH + "RoleGrantPermission", field(1, role) + field(2, field(2, prefix) + field(3, kv.prefix_end(prefix))))
 
 
-@pytest.mark.parametrize("store", ["raftd", pytest.param("etcd", marks=pytest.mark.full)])
-def test_a_dry_run_checks_the_limits_and_changes_nothing(raftd, tmp_path, store):
-    program = raftd if store == "raftd" else programs.peer("etcd-3.7.1")
-    held = ["--hold-cluster-version"] if store == "raftd" else []  # no staged commits
-    with servers.Node(program, tmp_path, flags=LIMITS + held) as node, node.channel() as channel:
+@pytest.mark.parametrize("store", ["raftd-e79a464", pytest.param("etcd-3.7.1", marks=pytest.mark.full)])
+def test_a_dry_run_checks_the_limits_and_changes_nothing(tmp_path, store):
+    held = ["--hold-cluster-version"] if store.startswith("raftd") else []  # no staged commits
+    with servers.Node(programs.peer(store), tmp_path, flags=LIMITS + held) as node, node.channel() as channel:
         assert "--max-txn-ops" in rejection(node, "publish", fill(tmp_path / "many", {f"{i}": "1" for i in range(50)}), "/app")
         assert "--max-request-bytes" in rejection(node, "publish", fill(tmp_path / "large", {"file": "1" * 20000}), "/app")
         small = fill(tmp_path / "small", {"file": "1"})
@@ -110,8 +109,8 @@ def test_a_dry_run_raises_no_alarm(raftd, tmp_path, store):
         kv.put(channel, b"/other", b"1")
 
 
-def test_a_dry_run_checks_that_a_rollback_is_possible(raftd, tmp_path):
-    with servers.Node(raftd, tmp_path, flags=["--hold-cluster-version"]) as node:
+def test_a_dry_run_checks_that_a_rollback_is_possible(tmp_path):
+    with servers.Node(programs.peer("raftd-e79a464"), tmp_path, flags=["--hold-cluster-version"]) as node:
         assert "upgrade all members" in rejection(node, "publish", CONFIRM, fill(tmp_path / "a", {"limit": "1"}), "/app")
 
 
@@ -209,7 +208,7 @@ def test_previews_show_modes_and_types(node, tmp_path):
 
 
 @pytest.mark.full
-def test_previews_keep_the_lines_of_release_0_3(node, tmp_path):
+def test_previews_keep_the_lines_of_the_previous_release(node, tmp_path):
     old, new = fill(tmp_path / "old", {"both": "1", "mode": "1", "link": "1"}), fill(tmp_path / "new", {"both": "2", "mode": "1", "new": "1"})
     (new / "link").symlink_to("both")
     for name in "both", "mode", "new":
@@ -217,5 +216,5 @@ def test_previews_keep_the_lines_of_release_0_3(node, tmp_path):
     raftctl.run(node, "publish", old, "/app")
     for preview in (["publish", "--dry-run"], ["diff", "--brief"]):
         program, *words = raftctl.command(node, *preview, new, "/app")
-        released, today = (subprocess.check_output([p, *words], text=True) for p in (programs.peer("raftctl-d41f0b5"), program))
-        assert len(released.splitlines()) == 4 and set(released.splitlines()) < set(today.splitlines())
+        released, today = (subprocess.check_output([p, *words], text=True) for p in (programs.peer("raftctl-e79a464"), program))
+        assert len(released.splitlines()) >= 4 and set(released.splitlines()) <= set(today.splitlines())

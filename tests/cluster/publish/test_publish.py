@@ -15,6 +15,7 @@ import clocks
 import h2c
 import kv
 import members
+import programs
 import pytest
 import raftctl
 import relays
@@ -64,12 +65,17 @@ def test_a_publication_is_one_revision_and_touches_nothing_else(node, tmp_path):
         assert kv.get(channel, b"/app") == b"not in it" and kv.get(channel, b"/app0") == b"neither"
 
 
-@pytest.mark.parametrize("flags", [[], ["--hold-cluster-version"]], ids=["new", "held"])
-def test_a_file_replaces_a_directory_and_vice_versa(raftd, tmp_path, flags):
+def member_at_version_0(directory, *flags):
+    """It has neither staged commits nor rollbacks."""
+    return servers.Node(programs.peer("raftd-e79a464"), directory, flags=["--hold-cluster-version", *flags])
+
+
+@pytest.mark.parametrize("is_held", [False, True], ids=["new", "held"])
+def test_a_file_replaces_a_directory_and_vice_versa(raftd, tmp_path, is_held):
     """Also under the transaction rules of an older cluster version, and if the directory's own key has a value."""
     first, second = {"db/host": "h", "db/port": "p", **{f"x{i}": "x" for i in range(100)}}, {"db": "all"}
     sources = [(fill(tmp_path / "a", first), first), (fill(tmp_path / "b", second), second)]
-    with servers.Node(raftd, tmp_path, flags=flags) as node, node.channel() as channel:
+    with member_at_version_0(tmp_path) if is_held else servers.Node(raftd, tmp_path) as node, node.channel() as channel:
         for source, files in sources * 2:
             kv.put(channel, APP, b"its own")
             kv.put(channel, APP + b"a", b"behind it")
@@ -90,10 +96,10 @@ def test_concurrent_writes_are_never_mixed_into_a_publication(cluster, tmp_path)
             assert values(channel, raftctl.revision(output)) == {**files, "000": str(i)}
 
 
-def test_a_failed_publication_is_reported_with_advice(raftd, tmp_path):
+def test_a_failed_publication_is_reported_with_advice(tmp_path):
     made, other = fill(tmp_path / "made", {f"{i}": "1" for i in range(50)}), fill(tmp_path / "other", {"file": "1"})
-    with servers.Node(raftd, tmp_path, flags=["--max-txn-ops=8", "--max-request-bytes=10000", "--hold-cluster-version"]) as node:
-        assert re.search("--max-txn-ops.*need raftd 0.3.0", raftctl.refusal(node, "publish", made, "/app"))
+    with member_at_version_0(tmp_path, "--max-txn-ops=8", "--max-request-bytes=10000") as node:
+        assert re.search("--max-txn-ops.*latest cluster version", raftctl.refusal(node, "publish", made, "/app"))
         fill(other, {"file": "1" * 20000})
         assert re.match("/app/file: .*--max-request-bytes", raftctl.refusal(node, "publish", other, "/app"))
         os.mkfifo(other / "pipe")
@@ -376,9 +382,9 @@ def test_a_large_publication_is_rolled_back(node, tmp_path, pass_deadline):
     assert "event=rollback.failed" not in node.log_path.read_text()
 
 
-def test_confirm_needs_a_raised_cluster_version(raftd, tmp_path):
+def test_confirm_needs_a_raised_cluster_version(tmp_path):
     made = fill(tmp_path / "made", {"limit": "1"})
-    with servers.Node(raftd, tmp_path, flags=["--hold-cluster-version"]) as node:
+    with member_at_version_0(tmp_path) as node:
         assert "upgrade all members" in raftctl.refusal(node, "publish", "--confirm=5m", made, "/app")
         assert raftctl.revision(raftctl.run(node, "publish", made, "/app"))
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Comparing trees and listing history transfer digests and metadata, and stay exact. etcd and older members send the values instead."""
+"""Comparing trees and listing history transfer digests and metadata, and stay exact. etcd sends the values instead."""
 
 import hashlib
 import random
@@ -69,7 +69,7 @@ def test_the_commands_transfer_at_most_three_percent_of_the_tree(raftd, disk_pat
         assert ": 1 change, " in run("publish", CONFIRM, made, "/app")
 
 
-@pytest.mark.parametrize("store", ["raftd", *(pytest.param(name, marks=pytest.mark.full) for name in ("raftd-d41f0b5", "etcd-3.7.1"))])
+@pytest.mark.parametrize("store", ["raftd", pytest.param("etcd-3.7.1", marks=pytest.mark.full)])
 def test_the_writes_of_other_clients_are_found(raftd, tmp_path, store):
     """They keep the size, or write the file's own digest. 32 bytes is the longest value that is sent as it is."""
     files = {"32": "a" * 32, "33": "a" * 33, "digest": "d" * 100, "empty": "", "same": "s" * 100}

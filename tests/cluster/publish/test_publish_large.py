@@ -294,7 +294,7 @@ def test_a_watch_without_fragments_is_cancelled_by_a_huge_revision(raftd, tmp_pa
 def report(channel, host=b"web1", **fields):
     """Writes the report of a host that has seen the current revision."""
     seen = kv.revision(channel) + 1  # includes the report itself
-    kv.put(channel, b"rollout:/app//" + host, json.dumps({"revision": seen, "seen": seen, **fields}).encode())
+    kv.put(channel, b"rollout:/app//" + host, json.dumps({"format": 3, "revision": seen, "seen": seen, **fields}).encode())
 
 
 def wait_polled(node):
@@ -326,8 +326,7 @@ def test_wait_logs_one_line_for_each_change_of_the_counts(node, tmp_path):
         with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as process:
             try:
                 lines = without_slow_hosts(process.stderr)
-                assert next(lines).startswith("note: after a failure, a raftctl before 0.6.0")
-                assert next(lines).startswith("note: raftctl 0.3.0")
+                assert next(lines).startswith("note: without a health command")
                 assert next(lines) == "waiting: applied on 0 of 3 hosts"
                 wait_polled(node)
                 report(channel, b"web1")

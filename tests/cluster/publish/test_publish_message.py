@@ -47,7 +47,7 @@ def test_the_user_of_one_prefix_writes_and_reads_messages(node, tmp_path):
     assert "--message also needs" in raftctl.refusal(node, "revert", row["revision"], "/app/new", "--message=why", "--user=eve:eve")
 
 
-@pytest.mark.parametrize("program", ["etcd-3.7.1", *(pytest.param(f"raftd-{c}", marks=pytest.mark.full) for c in ("7d33b9f", "d41f0b5"))])
+@pytest.mark.parametrize("program", ["etcd-3.7.1", pytest.param(f"raftd-{releases.PREVIOUS}", marks=pytest.mark.full)])
 def test_messages_work_with_etcd_and_released_members(tmp_path, program):
     with servers.Node(programs.peer(program), tmp_path, flags=["--bcrypt-cost=4"]) as store:
         if program.startswith("raftd"):
@@ -113,7 +113,7 @@ def test_a_large_publication_has_its_message_and_a_rollback_has_none(node, tmp_p
     assert messages(node, "/app") == ["large", "risky", None, "gone"]
 
 
-@pytest.mark.parametrize("release", [None, pytest.param("d41f0b5", marks=pytest.mark.full)])
+@pytest.mark.parametrize("release", [None, pytest.param(releases.PREVIOUS, marks=pytest.mark.full)])
 def test_mounts_syncs_and_older_commands_do_not_see_messages(node, tmp_path, release):
     today = releases.todays_raftfs()
     raftfs, program = (releases.program("raftfs", release), releases.program("raftctl", release)) if release else (today, raftctl.find())
