@@ -540,7 +540,7 @@ static bool has_successor(const Raftfs__ClusterReport *r, const Raftfs__MemberRe
     return false;
 }
 
-void report_judge_members(Raftfs__ClusterReport *r)
+static void report_judge_members(Raftfs__ClusterReport *r)
 {
     unsigned keeping_up = 0, dependable = 0;
 

@@ -25,7 +25,5 @@ void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char 
                           uint32_t removed_digest);
 /* Completes a report that has its reporter, alarms and members: sorts the members, and sets the leader, totals, problems and health. */
 void report_diagnose(struct arena *a, Raftfs__ClusterReport *r);
-/* Sets the failures tolerated, and each member's severity and whether it can be spared. It is the last step of report_diagnose. */
-void report_judge_members(Raftfs__ClusterReport *r);
 
 #endif
