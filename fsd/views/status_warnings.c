@@ -43,7 +43,7 @@ void warnings_append(const Raftfs__ClusterReport *report, struct buf *out)
 void warnings_append_failure(enum status st, struct buf *out)
 {
     if (st == ST_UNKNOWN_METHOD)
-        append_line(PROBLEM_LIMITED, "the store has no cluster report, which needs raftd 0.3.0 or later", RUN_STATUS, out);
+        append_line(PROBLEM_LIMITED, "the store has no cluster report, which needs raftd", RUN_STATUS, out);
     else if (st == ST_NO_LEADER)
         append_line(PROBLEM_NO_QUORUM, "the mount cannot log in, which needs a quorum", RUN_STATUS, out);
     else if (status_errno(st) == EHOSTUNREACH || status_errno(st) == ETIMEDOUT)
