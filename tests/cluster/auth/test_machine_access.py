@@ -379,7 +379,7 @@ def test_a_member_can_remove_itself_with_its_own_certificate(raftd, tmp_path, ca
             node.wait_ready()
             assert "revoked" in refusal(node, ca.client("root", key="own root"))
             assert not admin_of(node).rows("user", "list")
-            assert not notes_of(admin_of(node), "user", "remove", f"mount-{gone.name}")
+            assert "no user" in admin_of(node).refusal("user", "remove", f"mount-{gone.name}")
 
 
 def test_status_warns_if_machines_have_no_signer(member, clock):

@@ -176,7 +176,7 @@ def test_on_etcd_locks_are_listed_and_broken_without_their_holders(etcd_cluster,
     ctl, mount = Admin(etcd_cluster), mount_on(etcd_cluster[0])
     with locked(mount.at("lock")):
         assert ctl.columns("state pid", "locks", prefix) == [("held", None)]
-        assert b"needs raftfs 0.3.0 or later, on raftd" in ctl.attempt("locks").stderr
+        assert b"only raftd records them" in ctl.attempt("locks").stderr
         assert ("lock", prefix + "lock") in ctl.columns("holds path", "leases")
         ctl("locks", "break", prefix + "lock")
         assert refusal(lambda: write(mount.at("data"), b"old")) == errno.ENOLCK
