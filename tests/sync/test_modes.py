@@ -14,7 +14,7 @@ import programs
 import pytest
 import raftctl
 import syncing
-from conftest import CHECK, COUNT_RELOADS, NOBODY, mounted, needs_mounts, needs_root, once, put, refusal, visible, wait_states
+from conftest import CHECK, COUNT_RELOADS, NOBODY, mounted, needs_mounts, needs_root, once, refusal, visible, wait_states
 from syncing import describe, fill, states, texts
 from waiting import wait_until
 

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """If a failed publication could not be undone, publish says so before it switches any host, and publishes all the same."""
 
-import contextlib
 import itertools
 import json
 import os
@@ -9,12 +8,11 @@ import re
 import signal
 import subprocess
 
-import programs
 import pytest
 import raftctl
 import syncing
 import tiers
-from conftest import CHECK, put, wait_states
+from conftest import put, wait_states
 from signatures import Key, needs_ssh_keygen
 from syncing import fill, texts
 from waiting import PATIENCE_SECONDS, wait_until

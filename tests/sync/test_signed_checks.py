@@ -6,7 +6,6 @@ import signal
 import subprocess
 
 import kv
-import programs
 import pytest
 import raftctl
 from conftest import CHECK, put

@@ -2,9 +2,7 @@
 """raftctl undo, and the advice of raftctl revert in an outage."""
 
 import re
-import subprocess
 
-import programs
 import pytest
 import raftctl
 import unrecorded

@@ -7,7 +7,6 @@ import signal
 import subprocess
 
 import clocks
-import programs
 import pytest
 import raftctl
 import servers

@@ -10,7 +10,7 @@ Rights:   Signatures and narrow rights weaken no other check, or publish names t
 
 import re
 
-from trial_draw import CHECK_ONLY, CRASH, CUT, LATE, LOSE, MISSING, NUDGE, RIVAL, SECOND_PUBLISHER, SIGNALS, is_below
+from trial_draw import CHECK_ONLY, CRASH, LATE, LOSE, MISSING, NUDGE, RIVAL, SECOND_PUBLISHER, SIGNALS, is_below
 from trial_fleet import PACKAGE, has_flaw
 from trial_oracle import HOST, Excuses
 

@@ -1,10 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The page has its own copy of raftctl's rules for records and edits. One table of histories runs through both, step by step."""
 
-import subprocess
 
 import kv
-import programs
 import pytest
 import raftctl
 import unrecorded

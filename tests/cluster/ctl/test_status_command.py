@@ -17,7 +17,6 @@ import network
 import programs
 import pytest
 import raftctl
-import releases
 import scraping
 import servers
 import tiers
