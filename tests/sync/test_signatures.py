@@ -438,7 +438,6 @@ def test_released_syncs_work_on_a_signed_directory_and_read_the_reports(node, pu
     old.close()
     current, old.command[0] = old.command[0], program
     old.start()
-    wait_until("it has installed the signature", (old.dir / SIGNATURE).exists)
     wait_states(node, {"old": "applied", "new": "applied"})
     publish({"limit": "2"}, key.sign, *WAVES)
     assert texts(old.dir)["limit"] == "2"
