@@ -434,11 +434,11 @@ def test_the_previous_release_takes_part_on_both_sides(node, publish, fleet, beg
             assert "the hosts are back" in end(publisher)[1] and texts(tmp_path / "old") == {"c": "1 "}
         finally:
             old.terminate()
+    raftctl.run(node, "rollout", "/app/web", "--forget=old")
     source = fill(tmp_path / "next", {"c": "3 "})
     with subprocess.Popen(released("publish", source, "/app", "--waves=1", "--soak=1d"), stderr=subprocess.PIPE, text=True) as publisher:
         read_until(publisher, "soaking")
         publisher.kill()
-    raftctl.run(node, "rollout", "/app/web", "--forget=old")
     assert "resuming" in end(begin({"c": "3 "}, *WAVES))[1] and loaded(new) == ["1", "2", "1", "3"]
     bad = subprocess.run(released("publish", fill(source, {"c": "sick "}), "/app", *WAVES), capture_output=True, text=True, check=False)
     assert bad.returncode == 1 and texts(new.dir) == {"c": "3 "}
