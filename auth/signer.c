@@ -21,6 +21,7 @@
 #include "common/file.h"
 #include "common/invariant.h"
 #include "common/mem.h"
+#include "common/secret.h"
 
 #define KEY_FILE_BYTES_MAX 65536u
 #define RSA_BITS_MIN 1024 /* the minimum in Go, and so in etcd */
@@ -171,13 +172,6 @@ static enum status read_file(const char *path, struct buf *out, struct error *re
     return why ? error_set(ret_error, ST_BAD_ARGUMENT, "cannot load a key from %s: %s", path, why) : ST_OK;
 }
 
-static void wipe(struct buf *b)
-{
-    if (b->data)
-        explicit_bzero(b->data, b->cap);
-    buf_fini(b);
-}
-
 /* Stops OpenSSL from prompting for a passphrase. */
 static int no_passphrase(char *capacity, int size, int writes, void *arg)
 {
@@ -225,7 +219,7 @@ static bool key_matches_method(const struct method *m, const EVP_PKEY *key)
 static enum status read_key(const struct method *m, const char *path, EVP_PKEY *(*parse)(BIO *pem), EVP_PKEY **ret_key,
                             struct error *ret_error)
 {
-    CLEANUP(wipe) struct buf file = {0};
+    CLEANUP(secret_fini) struct buf file = {0};
     EVP_PKEY *key;
     BIO *pem;
 
@@ -299,7 +293,7 @@ void signer_free(struct signer *s)
         return;
     EVP_PKEY_free(s->private_key);
     EVP_PKEY_free(s->public_key);
-    wipe(&s->secret);
+    secret_fini(&s->secret);
     free(s);
 }
 

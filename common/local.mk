@@ -35,6 +35,7 @@ libcommon_a_SOURCES = \
 	common/rng.c common/rng.h \
 	common/sanitized.h \
 	common/scheduler.c common/scheduler.h \
+	common/secret.h \
 	common/slice.c common/slice.h \
 	common/status.c common/status.h \
 	common/strict_json.c common/strict_json.h \

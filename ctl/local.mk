@@ -17,7 +17,6 @@ libctl_a_SOURCES = \
 	ctl/client/options.c ctl/client/options.h \
 	ctl/client/retry.c ctl/client/retry.h \
 	ctl/client/rpc.c ctl/client/rpc.h \
-	ctl/client/secret.h \
 	ctl/client/sorted.h \
 	ctl/client/table.c ctl/client/table.h \
 	ctl/client/lease_probe.c ctl/client/lease_probe.h \

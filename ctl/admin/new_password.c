@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "common/secret.h"
 #include "common/text_file.h"
-#include "ctl/client/secret.h"
 
 #define INPUT_BYTES_MAX 4096u
 

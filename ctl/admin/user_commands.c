@@ -3,13 +3,13 @@
 #include <stdio.h>
 
 #include "common/cleanup.h"
+#include "common/secret.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/new_password.h"
 #include "ctl/admin/removal.h"
 #include "ctl/admin/runner.h"
 #include "ctl/admin/users.h"
 #include "ctl/client/rpc.h"
-#include "ctl/client/secret.h"
 #include "ctl/tree/path.h"
 #include "fskeys/ns.h"
 #include "fskeys/request.h"

@@ -3,9 +3,9 @@
 
 #include "common/cleanup.h"
 #include "common/options.h"
+#include "common/secret.h"
 #include "ctl/certs/registry.h"
 #include "ctl/client/rpc.h"
-#include "ctl/client/secret.h"
 #include "ctl/rollout/hosts/report.h"
 #include "fskeys/ns.h"
 #include "proto/certificates.h"

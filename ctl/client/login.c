@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
-#include "ctl/client/secret.h"
+#include "common/secret.h"
 #include "proto/field_numbers.h"
 #include "proto/rpc.pb-c.h"
 #include "proto/wire.h"

@@ -4,8 +4,8 @@
 #include <errno.h>
 
 #include "common/cleanup.h"
+#include "common/secret.h"
 #include "ctl/client/rpc.h"
-#include "ctl/client/secret.h"
 #include "ctl/status/limited.h"
 #include "fskeys/request.h"
 #include "proto/field_numbers.h"

@@ -8,22 +8,16 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "common/secret.h"
 #include "common/text_file.h"
 
 #define ETCD_TOKEN_LETTERS 16u
 #define RAFTD_TOKEN_LETTERS 24u
 
-void credentials_wipe(struct buf *b)
-{
-    if (b->data)
-        explicit_bzero(b->data, b->cap);
-    buf_fini(b);
-}
-
 void credentials_fini(struct credentials *c)
 {
-    credentials_wipe(&c->bytes);
-    credentials_wipe(&c->text);
+    secret_fini(&c->bytes);
+    secret_fini(&c->text);
     c->count = 0;
 }
 

@@ -37,7 +37,5 @@ void credentials_fini(struct credentials *c);
 bool credentials_is_token(struct slice secret);
 /* Returns the first candidate of that form or of the form of raftd's simple token, which may also be a password; empty if there is none. */
 struct slice credentials_find_token(const struct credentials *c);
-/* Overwrites and frees a buffer that held a secret. */
-void credentials_wipe(struct buf *b);
 
 #endif

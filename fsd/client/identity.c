@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/secret.h"
 #include "fsd/client/credentials.h"
 #include "fsd/client/roles.h"
 #include "fsd/client/store.h"
@@ -127,8 +128,8 @@ static void authenticate(struct identity *i, struct slice password)
     store_pack(&r.base, &request);
     i->call =
         grpc_unary_start(fs->channel, UNARY_WITHOUT_TOKEN, PATH_AUTHENTICATE, buf_slice(&request), store_timeout(fs), on_authenticated, i);
-    credentials_wipe(&request);
-    credentials_wipe(&text);
+    secret_fini(&request);
+    secret_fini(&text);
 }
 
 /*

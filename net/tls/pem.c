@@ -5,6 +5,8 @@
 #include <openssl/evp.h>
 #include <string.h>
 
+#include "common/secret.h"
+
 #define DASHES "-----"
 #define BEGIN DASHES "BEGIN "
 #define END DASHES "END "
@@ -36,13 +38,6 @@ static bool starts_line(struct slice text, size_t at)
     return !at || text.data[at - 1] == '\n';
 }
 
-static void erase(struct buf *b)
-{
-    if (b->data)
-        explicit_bzero(b->data, b->cap);
-    buf_fini(b);
-}
-
 static bool decode_base64(struct slice digits, struct buf *ret_bytes)
 {
     int len, padding;
@@ -72,7 +67,7 @@ static bool decode_body(struct slice body, struct tls_pem_block *block)
                 buf_append_byte(&digits, line.data[i]);
     }
     is_decoded = decode_base64(buf_slice(&digits), &block->der);
-    erase(&digits);
+    secret_fini(&digits);
     return is_decoded;
 }
 
@@ -103,5 +98,5 @@ bool tls_pem_next(struct slice *text, struct tls_pem_block *ret_block)
 
 void tls_pem_block_fini(struct tls_pem_block *block)
 {
-    erase(&block->der);
+    secret_fini(&block->der);
 }

@@ -6,6 +6,7 @@
 
 #include "common/array.h"
 #include "common/cleanup.h"
+#include "common/secret.h"
 #include "ctl/certs/convergence.h"
 #include "proto/certificates.h"
 
@@ -13,9 +14,7 @@
 
 void key_pair_fini(struct key_pair *pair)
 {
-    if (pair->key.data)
-        explicit_bzero(pair->key.data, pair->key.cap);
-    buf_fini(&pair->key);
+    secret_fini(&pair->key);
     buf_fini(&pair->certificate);
 }
 

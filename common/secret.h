@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Frees a buffer that may hold a password or a private key. */
-#ifndef CTL_CLIENT_SECRET_H
-#define CTL_CLIENT_SECRET_H
+#ifndef COMMON_SECRET_H
+#define COMMON_SECRET_H
 
 #include <string.h>
 
