@@ -153,23 +153,13 @@ bool signer_verify(const struct signer *s, struct slice data, struct slice signa
 
 static enum status read_file(const char *path, struct buf *out, struct error *ret_error)
 {
-    FILE *f = file_fopen_configured(path);
-    const char *why = NULL;
-    size_t n;
+    CLEANUP(close_cleanup) int fd = file_open_configured(path, true);
 
-    if (!f)
+    if (fd < 0 || !file_read_all(fd, KEY_FILE_BYTES_MAX, out))
         return error_set(ret_error, ST_BAD_ARGUMENT, "cannot read the key file %s: %s", path, strerror(errno));
-    setbuf(f, NULL); /* leaves no copy of the key in a stdio buffer */
-    n = fread(buf_reserve(out, KEY_FILE_BYTES_MAX), 1, KEY_FILE_BYTES_MAX, f);
-    buf_commit(out, n);
-    if (ferror(f))
-        why = "reading failed";
-    else if (n == KEY_FILE_BYTES_MAX)
-        why = "the file is too large";
-    else if (!n)
-        why = "the file is empty";
-    fclose(f);
-    return why ? error_set(ret_error, ST_BAD_ARGUMENT, "cannot load a key from %s: %s", path, why) : ST_OK;
+    if (buf_len(out) == KEY_FILE_BYTES_MAX || !buf_len(out))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "cannot load a key from %s: the file is %s", path, buf_len(out) ? "too large" : "empty");
+    return ST_OK;
 }
 
 /* Stops OpenSSL from prompting for a passphrase. */

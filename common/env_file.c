@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "common/file.h"
 
 struct parser {
     struct text_lines *lines;
@@ -173,7 +174,7 @@ enum status env_file_read(struct env_file *f, const char *path, struct error *re
     *f = (struct env_file){0};
     if (fd < 0 && (errno == ENOENT || errno == ENOTDIR))
         return ST_OK;
-    if (fd < 0 || !text_file_read(fd, ENV_FILE_BYTES_MAX, &bytes))
+    if (fd < 0 || !file_read_all(fd, ENV_FILE_BYTES_MAX, &bytes))
         return error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
     RETURN_IF_ERROR(text_decode(path, buf_slice(&bytes), &text, ret_error));
     return add_settings(f, path, buf_slice(&text), ret_error);

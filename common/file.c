@@ -8,8 +8,36 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
+#include <sys/param.h>
 #include <unistd.h>
+
+#define READ_BYTES 65536u
+
+bool file_read_with_stat(int fd, const struct stat *s, size_t bytes_max, struct buf *out)
+{
+    size_t expected = S_ISREG(s->st_mode) ? (size_t)s->st_size : 0, len = 0;
+
+    (void)buf_reserve(out, MIN(MAX(expected, READ_BYTES), bytes_max) + 1);
+    while (len < bytes_max) {
+        size_t wanted = MIN(MAX(out->cap - out->end, 1), bytes_max - len);
+        ssize_t n = TEMP_FAILURE_RETRY(read(fd, buf_reserve(out, wanted), wanted));
+
+        if (n <= 0)
+            return n == 0;
+        buf_commit(out, (size_t)n);
+        len += (size_t)n;
+        if (len == expected && (size_t)n < wanted) /* saves the read that returns 0 */
+            break;
+    }
+    return true;
+}
+
+bool file_read_all(int fd, size_t bytes_max, struct buf *out)
+{
+    struct stat s;
+
+    return fstat(fd, &s) == 0 && file_read_with_stat(fd, &s, bytes_max, out);
+}
 
 bool file_write_all(int fd, const void *data, size_t len)
 {
@@ -112,14 +140,4 @@ void file_set_opener(int (*open_fn)(const char *path, bool may_block))
 int file_open_configured(const char *path, bool may_block)
 {
     return opener ? opener(path, may_block) : open(path, O_RDONLY | O_NOCTTY | O_CLOEXEC | (may_block ? 0 : O_NONBLOCK));
-}
-
-FILE *file_fopen_configured(const char *path)
-{
-    int fd = file_open_configured(path, true);
-    FILE *f = fd < 0 ? NULL : fdopen(fd, "r");
-
-    if (fd >= 0 && !f)
-        close(fd);
-    return f;
 }

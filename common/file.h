@@ -8,7 +8,17 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <sys/stat.h>
 
+#include "common/buf.h"
+
+/*
+ * Appends the rest of a file or pipe, but at most bytes_max bytes. A regular file, or a pipe with up to 64 KiB, takes one allocation, so no
+ * copy of a secret stays in freed memory. Returns false with errno.
+ */
+bool file_read_all(int fd, size_t bytes_max, struct buf *out) MUST_CHECK;
+/* Works as file_read_all, for a caller that has just called fstat(2). */
+bool file_read_with_stat(int fd, const struct stat *s, size_t bytes_max, struct buf *out) MUST_CHECK;
 /* write(2) may take part of it, or be interrupted: it goes on with the rest. False: an error, in errno; part of it may be written. */
 bool file_write_all(int fd, const void *data, size_t len);
 /*
@@ -34,8 +44,6 @@ bool file_is_mount_point(int dir_fd, const char *name);
  * -1: an error, in errno.
  */
 int file_open_configured(const char *path, bool may_block);
-/* Opens it as a stream. NULL: an error, in errno. */
-FILE *file_fopen_configured(const char *path);
 /* Replaces open(2) in file_open_configured. A sandboxed program calls it once, before it starts a thread. */
 void file_set_opener(int (*open_fn)(const char *path, bool may_block));
 

@@ -2,9 +2,7 @@
 #include "common/text_file.h"
 
 #include <ctype.h>
-#include <errno.h>
 #include <inttypes.h>
-#include <unistd.h>
 
 #include "common/cleanup.h"
 #include "common/decimal.h"
@@ -13,23 +11,6 @@
 #define BOM_UTF16_LE "\xff\xfe"
 #define BOM_UTF16_BE "\xfe\xff"
 #define EXPORT "export"
-
-bool text_file_read(int fd, size_t bytes_max, struct buf *ret_bytes)
-{
-    uint8_t *bytes = buf_reserve(ret_bytes, bytes_max);
-    size_t len = 0;
-
-    while (len < bytes_max) {
-        ssize_t n = read(fd, bytes + len, bytes_max - len);
-        if (n < 0 && errno != EINTR)
-            return false;
-        if (n == 0)
-            break;
-        len += n > 0 ? (size_t)n : 0;
-    }
-    buf_commit(ret_bytes, len);
-    return true;
-}
 
 /* ---- encodings ---- */
 

@@ -6,7 +6,7 @@
  * A line whose first non-blank character is '#' or ';' is a comment. A value may have blanks or quotes around it, and a '#' comment after
  * it. Nothing is expanded: '$' and '\' are ordinary characters.
  *
- * All functions except text_file_read are pure. Slices point into the caller's text. Errors start with "NAME:LINE: " and never quote the
+ * Pure. Slices point into the caller's text. Errors start with "NAME:LINE: " and never quote the
  * content, which may be a secret.
  */
 #ifndef COMMON_TEXT_FILE_H
@@ -14,9 +14,6 @@
 
 #include "common/buf.h"
 #include "common/error.h"
-
-/* Reads fd to its end, but at most bytes_max bytes, into a single allocation. Returns false, with errno set, if reading fails. */
-bool text_file_read(int fd, size_t bytes_max, struct buf *ret_bytes) MUST_CHECK;
 
 /*
  * Converts the bytes of a file to text without a BOM, in a single allocation. Bytes that are not UTF-16 are copied unchanged.

@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/limits.h"
-#include "common/text_file.h"
 
 const char *machine_endpoints_text(const struct env_file *file)
 {
@@ -88,5 +88,5 @@ bool machine_is_default_mount(const char *source, const char *ca_file)
     if (fd < 0)
         return false;
     buf_printf(&line, "\nWhat=%s\n", source);
-    return text_file_read(fd, ENV_FILE_BYTES_MAX, &text) && strstr(buf_text(&text), buf_text(&line));
+    return file_read_all(fd, ENV_FILE_BYTES_MAX, &text) && strstr(buf_text(&text), buf_text(&line));
 }

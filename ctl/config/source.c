@@ -2,6 +2,7 @@
 #include "ctl/config/source.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -9,6 +10,7 @@
 #include "common/array.h"
 #include "common/cleanup.h"
 #include "common/escape.h"
+#include "common/file.h"
 #include "ctl/tree/git_filters.h"
 #include "ctl/tree/links.h"
 #include "ctl/tree/path.h"
@@ -58,13 +60,11 @@ static void add_gitignore(struct source *s, const char *path, struct slice text)
 
 static enum status add_file(struct source *s, const char *path, struct error *ret_error)
 {
-    FILE *file = fopen(path, "re");
+    CLEANUP(close_cleanup) int fd = open(path, O_RDONLY | O_CLOEXEC);
     CLEANUP(buf_fini) struct buf text = {0};
     const char *problem = NULL;
 
-    if (file)
-        buf_commit(&text, fread(buf_reserve(&text, EXCLUDE_FILE_BYTES_MAX + 1), 1, EXCLUDE_FILE_BYTES_MAX + 1, file));
-    if (!file || ferror(file))
+    if (fd < 0 || !file_read_all(fd, EXCLUDE_FILE_BYTES_MAX + 1, &text))
         problem = strerror(errno);
     else if (buf_len(&text) > EXCLUDE_FILE_BYTES_MAX)
         problem = "the file exceeds 1 MiB; give a list of patterns, as in .gitignore";
@@ -74,8 +74,6 @@ static enum status add_file(struct source *s, const char *path, struct error *re
         problem = "the file is binary or UTF-16; save it as UTF-8";
     else
         add_gitignore(s, path, buf_slice(&text));
-    if (file)
-        fclose(file);
     return problem ? error_set(ret_error, ST_IO, "--exclude-from %s: %s", path, problem) : ST_OK;
 }
 

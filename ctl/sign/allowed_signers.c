@@ -10,6 +10,7 @@
 
 #include "common/base64.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #define KEY_START "AAAA" /* the base64 of the first three bytes of a length */
 
@@ -27,7 +28,7 @@ enum status allowed_signers_read(const char *path, struct buf *ret_text, struct 
         return ST_OK;
     }
     fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || fstat(fd, &s) < 0 || !text_file_read(fd, ALLOWED_SIGNERS_BYTES_MAX, &bytes))
+    if (fd < 0 || fstat(fd, &s) < 0 || !file_read_all(fd, ALLOWED_SIGNERS_BYTES_MAX, &bytes))
         return error_set(ret_error, ST_IO, "--allowed-signers: cannot read %s: %s", path, strerror(errno));
     if (buf_len(&bytes) >= ALLOWED_SIGNERS_BYTES_MAX)
         return error_set(ret_error, ST_IO, "--allowed-signers: %s has %u MiB or more; give a list of signers, as in ssh-keygen(1)", path,

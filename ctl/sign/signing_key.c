@@ -8,6 +8,7 @@
 
 #include "common/armor.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/text_file.h"
 
 #define LABEL "OPENSSH PRIVATE KEY"
@@ -98,7 +99,7 @@ enum status signing_key_read(struct signing_key *f, const char *path, struct err
     buf_printf(&public_path, "%s.pub", path);
     s.has_public_file = access(buf_text(&public_path), F_OK) == 0;
     fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd >= 0 && fstat(fd, &s.stat) == 0 && text_file_read(fd, KEY_BYTES_MAX, &s.bytes))
+    if (fd >= 0 && fstat(fd, &s.stat) == 0 && file_read_all(fd, KEY_BYTES_MAX, &s.bytes))
         return take(f, &s, ret_error);
     if (strlen(path) > PATH_BYTES_MAX || strstr(path, "PRIVATE KEY"))
         return error_set(ret_error, ST_BAD_ARGUMENT, "--sign needs the name of a file, and not the key; in bash, write <(printenv NAME)");

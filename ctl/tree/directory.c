@@ -11,7 +11,6 @@
 #include "ctl/tree/links.h"
 #include "ctl/tree/tree.h"
 
-#define READ_BYTES 65536u
 
 struct walk {
     struct tree *tree;
@@ -41,14 +40,8 @@ static enum status read_file(struct walk *w, int dir_fd, const char *name, int f
     if (fstat(fd, &s) < 0)
         return fail(w, "cannot stat");
     f->mode = s.st_mode;
-    while (S_ISREG(s.st_mode) && buf_len(&w->value) <= REQUEST_BYTES_CEILING) {
-        ssize_t n = read(fd, buf_reserve(&w->value, READ_BYTES), READ_BYTES);
-        if (n < 0 && errno != EINTR)
-            return fail(w, "cannot read");
-        buf_commit(&w->value, n > 0 ? (size_t)n : 0);
-        if (!n || (n > 0 && n < (ssize_t)READ_BYTES && (off_t)buf_len(&w->value) == s.st_size)) /* saves the read that returns 0 */
-            break;
-    }
+    if (S_ISREG(s.st_mode) && !file_read_with_stat(fd, &s, REQUEST_BYTES_CEILING + 1, &w->value))
+        return fail(w, "cannot read");
     w->bytes += buf_len(&w->value);
     progress_update(&w->progress, "reading the directory", w->bytes, 0);
     return ST_OK;

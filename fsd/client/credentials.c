@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/secret.h"
 #include "common/text_file.h"
 
@@ -176,7 +177,7 @@ enum status credentials_read(struct credentials *c, const char *path, struct err
     if (fd < 0 || fstat(fd, &s) < 0)
         return report_errno(path, ret_error);
     RETURN_IF_ERROR(check_access(&s, path, ret_error));
-    if (!text_file_read(fd, CREDENTIALS_BYTES_MAX, &c->bytes))
+    if (!file_read_all(fd, CREDENTIALS_BYTES_MAX, &c->bytes))
         return report_errno(path, ret_error);
     return credentials_parse(c, path, ret_error);
 }

@@ -20,7 +20,6 @@
 
 #define NAME "tree"
 #define NAME_NEW "tree.new"
-#define READ_BYTES (1u << 20)
 
 enum job_kind { JOB_BEGIN, JOB_APPEND, JOB_FINISH, JOB_TOUCH, JOB_REMOVE, JOB_END };
 
@@ -228,15 +227,10 @@ int64_t offline_file_read(const struct offline_file *f, struct buf *out)
 {
     int fd = openat(f->dir_fd, NAME, O_RDONLY | O_CLOEXEC);
     struct stat st = {0};
-    ssize_t n = 1;
 
     if (fd < 0)
         return 0;
-    while (n > 0) {
-        n = read(fd, buf_reserve(out, READ_BYTES), READ_BYTES);
-        buf_commit(out, n > 0 ? (size_t)n : 0);
-    }
-    if (fstat(fd, &st) < 0 || n < 0)
+    if (fstat(fd, &st) < 0 || !file_read_with_stat(fd, &st, SIZE_MAX, out))
         buf_clear(out);
     close(fd);
     return buf_len(out) ? st.st_mtim.tv_sec * NS_PER_S + st.st_mtim.tv_nsec : 0;

@@ -9,10 +9,10 @@
 
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/secret.h"
 #include "net/tls/deny_list.h"
 #include "net/tls/pem.h"
 
-#define READ_BYTES 16384u
 #define DER_SEQUENCE 0x30u
 
 static bool ends_with(struct slice label, const char *word)
@@ -132,7 +132,6 @@ void tls_file_parse(struct slice content, struct tls_file *ret_file)
 static const char *read_content(int fd, bool may_block, struct buf *ret_content)
 {
     struct stat st;
-    ssize_t n;
 
     if (fstat(fd, &st) < 0)
         return strerror(errno);
@@ -140,29 +139,21 @@ static const char *read_content(int fd, bool may_block, struct buf *ret_content)
         return "not a regular file";
     if (st.st_size > TLS_FILE_BYTES_MAX)
         return strerror(EFBIG);
-    (void)buf_reserve(ret_content, (size_t)st.st_size + READ_BYTES); /* growing would leave copies of a key in freed memory */
-    while ((n = read(fd, buf_reserve(ret_content, READ_BYTES), READ_BYTES)) != 0) {
-        if (n < 0 && errno != EINTR)
-            return strerror(errno);
-        buf_commit(ret_content, n < 0 ? 0 : (size_t)n);
-        if (buf_len(ret_content) > TLS_FILE_BYTES_MAX)
-            return strerror(EFBIG);
-    }
-    return NULL;
+    if (!file_read_with_stat(fd, &st, TLS_FILE_BYTES_MAX + 1, ret_content))
+        return strerror(errno);
+    return buf_len(ret_content) > TLS_FILE_BYTES_MAX ? strerror(EFBIG) : NULL;
 }
 
 enum status tls_file_read(const char *path, bool may_block, struct tls_file *ret_file, struct error *ret_error)
 {
     int fd = file_open_configured(path, may_block);
-    CLEANUP(buf_fini) struct buf content = {0};
+    CLEANUP(secret_fini) struct buf content = {0};
     const char *why = fd < 0 ? strerror(errno) : read_content(fd, may_block, &content);
 
     if (fd >= 0)
         close(fd);
     if (!why)
         tls_file_parse(buf_slice(&content), ret_file);
-    if (content.data)
-        explicit_bzero(content.data, buf_len(&content));
     return why ? error_set(ret_error, ST_IO, "cannot read %s: %s", path, why) : ST_OK;
 }
 

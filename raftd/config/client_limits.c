@@ -23,7 +23,7 @@ static enum status read_file(const char *path, struct buf *ret_text, struct erro
 
     if (fd < 0 && errno == ENOENT)
         return ST_OK;
-    if (fd < 0 || !text_file_read(fd, CLIENT_LIMITS_FILE_BYTES_MAX + 1, &bytes))
+    if (fd < 0 || !file_read_all(fd, CLIENT_LIMITS_FILE_BYTES_MAX + 1, &bytes))
         st = error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: cannot read %s: %s", path, strerror(errno));
     else if (buf_len(&bytes) > CLIENT_LIMITS_FILE_BYTES_MAX)
         st = error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: %s is larger than the maximum of 1 MiB", path);

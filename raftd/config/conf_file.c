@@ -450,7 +450,7 @@ enum status conf_file_read(struct conf_file *f, const char *path, struct error *
     CLEANUP(buf_fini) struct buf bytes = {0};
     enum status st;
 
-    if (fd < 0 || !text_file_read(fd, CONF_FILE_BYTES_MAX + 1, &bytes))
+    if (fd < 0 || !file_read_all(fd, CONF_FILE_BYTES_MAX + 1, &bytes))
         st = error_set(ret_error, ST_BAD_ARGUMENT, "--config-file: cannot read %s: %s", path, strerror(errno));
     else
         st = conf_file_parse(f, path, buf_slice(&bytes), ret_error);

@@ -15,7 +15,6 @@
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
-#include "common/text_file.h"
 #include "ctl/data/output_file.h"
 #include "ctl/setup/machine/manager.h"
 
@@ -125,7 +124,7 @@ enum status machine_read(const char *path, struct buf *content, struct error *re
     fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT)
         return ST_OK;
-    if (fd < 0 || !text_file_read(fd, MACHINE_FILE_BYTES_MAX, content))
+    if (fd < 0 || !file_read_all(fd, MACHINE_FILE_BYTES_MAX, content))
         return error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
     return ST_OK;
 }

@@ -10,6 +10,7 @@
 
 #include "common/cleanup.h"
 #include "common/escape.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "ctl/sync/commands/commands.h"
 #include "ctl/sync/commands/unit_settings.h"
@@ -66,7 +67,7 @@ static enum status export_settings(const char *path, struct error *ret_error)
         fprintf(stderr, "raftctl: warning: this user cannot read %s, so its mistakes go unnoticed; make it readable\n", path);
     else if (fd < 0 && errno == ENOENT && getenv("SYNC_PATH"))
         fprintf(stderr, "raftctl: warning: %s does not exist, so the settings come from the environment unchecked\n", path);
-    else if (fd < 0 || !text_file_read(fd, ENV_FILE_BYTES_MAX, &bytes))
+    else if (fd < 0 || !file_read_all(fd, ENV_FILE_BYTES_MAX, &bytes))
         return error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
     else if (buf_len(&bytes) >= ENV_FILE_BYTES_MAX)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: the file has %u bytes or more; name a settings file", path, ENV_FILE_BYTES_MAX);

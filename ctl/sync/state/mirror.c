@@ -13,7 +13,6 @@
 #define PARTIAL "next.tmp"
 #define RELOAD "reload"
 #define TRASH "trash"
-#define READ_BYTES 65536u
 
 /* The name of the next version's manifest is the phase, so a later phase needs no free space. An interrupted switch is reverted. */
 static const char *const phase_files[] = {[PHASE_REWINDING] = "rewinding",
@@ -75,13 +74,10 @@ bool mirror_read_manifest(int dir_fd, const char *name, struct manifest *ret_man
 {
     CLEANUP(close_cleanup) int fd = walk_open_file(dir_fd, name);
     CLEANUP(buf_fini) struct buf bytes = {0};
-    ssize_t n;
 
     if (fd < 0)
         return errno == ENOENT;
-    while ((n = read(fd, buf_reserve(&bytes, READ_BYTES), READ_BYTES)) > 0)
-        buf_commit(&bytes, (size_t)n);
-    if (n < 0)
+    if (!file_read_all(fd, SIZE_MAX, &bytes))
         return false;
     manifest_decode(ret_manifest, buf_slice(&bytes));
     return true;

@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/log.h"
-#include "common/text_file.h"
 #include "ctl/tree/signature.h"
 #include "proto/fields.h"
 
@@ -21,7 +21,7 @@ Raftfs__SyncSignatures *past_signatures_load(struct mirror *m, struct arena *are
     Raftfs__SyncSignatures *ran = NULL;
     CLEANUP(buf_fini) struct buf bytes = {0};
 
-    if (fd >= 0 && text_file_read(fd, RAN_BYTES_MAX, &bytes))
+    if (fd >= 0 && file_read_all(fd, RAN_BYTES_MAX, &bytes))
         ran = raftfs__sync_signatures__unpack(&arena->allocator, buf_len(&bytes), buf_slice(&bytes).data);
     if (!ran) {
         ran = arena_alloc(arena, sizeof *ran);
