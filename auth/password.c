@@ -3,12 +3,13 @@
 #include "auth/password.h"
 
 #include <crypt.h>
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 
+#include "common/base64.h"
+#include "common/cleanup.h"
 #include "common/invariant.h"
 #include "common/limits.h"
 #include "common/mem.h"
@@ -71,17 +72,17 @@ static bool is_hash(struct slice hash)
 
 bool password_import(struct slice encoded, char ret_hash[PASSWORD_HASH_BYTES])
 {
-    uint8_t *text = mem_alloc(encoded.len + 1);
-    int len = encoded.len ? EVP_DecodeBlock(text, encoded.data, (int)encoded.len) : 0;
+    CLEANUP(buf_fini) struct buf text = {0};
 
-    if (len >= 0 && is_hash(slice_of(text, (size_t)len)) && slice_is_utf8(slice_of(text, (size_t)len))) {
-        text[2] = 'b';
-        snprintf(ret_hash, PASSWORD_HASH_BYTES, "%.*s", len, (const char *)text);
-    } else if (len >= 0) {
+    if (!base64_decode(encoded, &text))
+        return false;
+    if (is_hash(buf_slice(&text)) && slice_is_utf8(buf_slice(&text))) {
+        snprintf(ret_hash, PASSWORD_HASH_BYTES, "%s", buf_text(&text));
+        ret_hash[2] = 'b';
+    } else {
         snprintf(ret_hash, PASSWORD_HASH_BYTES, "%s", PASSWORD_LOCKED);
     }
-    free(text);
-    return len >= 0;
+    return true;
 }
 
 bool password_matches(struct slice password, struct slice hash, unsigned cost)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Base64 (RFC 4648), as protobuf's JSON mapping uses it for bytes. Pure. */
+/* Base64 (RFC 4648). Pure. */
 #ifndef COMMON_BASE64_H
 #define COMMON_BASE64_H
 

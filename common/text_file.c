@@ -7,7 +7,6 @@
 #include "common/cleanup.h"
 #include "common/decimal.h"
 
-#define BOM_UTF8 "\xef\xbb\xbf"
 #define BOM_UTF16_LE "\xff\xfe"
 #define BOM_UTF16_BE "\xfe\xff"
 #define EXPORT "export"
@@ -65,6 +64,12 @@ static unsigned line_after(struct slice text)
     return lines.number + (!text.len || text.data[text.len - 1] == '\n' || text.data[text.len - 1] == '\r');
 }
 
+struct slice text_without_bom(struct slice bytes)
+{
+    slice_strip_prefix(&bytes, slice_of_text(TEXT_BOM_UTF8));
+    return bytes;
+}
+
 enum status text_decode(const char *name, struct slice bytes, struct buf *ret_text, struct error *ret_error)
 {
     bool is_big_endian = slice_has_prefix(bytes, slice_of_text(BOM_UTF16_BE)), is_text;
@@ -72,10 +77,8 @@ enum status text_decode(const char *name, struct slice bytes, struct buf *ret_te
     buf_reserve(ret_text, bytes.len + bytes.len / 2 + 1); /* a buffer that grows would leave copies of a secret behind */
     if (is_big_endian || slice_has_prefix(bytes, slice_of_text(BOM_UTF16_LE)))
         is_text = append_utf16(ret_text, slice_behind(bytes, strlen(BOM_UTF16_BE)), is_big_endian);
-    else if (slice_has_prefix(bytes, slice_of_text(BOM_UTF8)))
-        is_text = append_bytes(ret_text, slice_behind(bytes, strlen(BOM_UTF8)));
     else
-        is_text = append_bytes(ret_text, bytes);
+        is_text = append_bytes(ret_text, text_without_bom(bytes));
     if (is_text)
         return ST_OK;
     return error_set(ret_error, ST_BAD_ARGUMENT, "%s:%u: the file is neither UTF-8 nor UTF-16 with a byte order mark; save it as UTF-8",

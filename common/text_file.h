@@ -15,6 +15,10 @@
 #include "common/buf.h"
 #include "common/error.h"
 
+#define TEXT_BOM_UTF8 "\xef\xbb\xbf"
+
+/* Skips the BOM of UTF-8, for a format that allows no other encoding. */
+struct slice text_without_bom(struct slice bytes);
 /*
  * Converts the bytes of a file to text without a BOM, in a single allocation. Bytes that are not UTF-16 are copied unchanged.
  * Returns ST_BAD_ARGUMENT for a NUL character or malformed UTF-16; ret_text then holds the text before the error.

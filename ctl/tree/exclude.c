@@ -7,6 +7,7 @@
 
 #include "common/cleanup.h"
 #include "common/mem.h"
+#include "common/text_file.h"
 
 struct exclude_pattern {
     struct buf globs; /* each is followed by a NUL */
@@ -100,7 +101,7 @@ bool exclude_add_lines(struct exclude_list *x, struct slice text)
 {
     if (text.len && memchr(text.data, 0, text.len))
         return false;
-    slice_strip_prefix(&text, slice_of_text(EXCLUDE_BYTE_ORDER_MARK));
+    text = text_without_bom(text);
     while (text.len) {
         struct slice line = trim_line(slice_cut_at(&text, '\n'));
 

@@ -8,8 +8,6 @@
 
 #include "common/buf.h"
 
-#define EXCLUDE_BYTE_ORDER_MARK "\xef\xbb\xbf"
-
 struct exclude_list {
     struct exclude_pattern *list;
     size_t count, cap;

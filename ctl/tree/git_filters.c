@@ -3,6 +3,7 @@
 #include "ctl/tree/git_filters.h"
 
 #include "common/cleanup.h"
+#include "common/text_file.h"
 
 #define BLANKS " \t\r"
 #define LFS_POINTER_BEGIN "version https://git-lfs.github.com/spec/v1\noid sha256:"
@@ -60,7 +61,7 @@ static void add_lines(struct git_filters *f, struct slice text, struct exclude_l
 {
     CLEANUP(buf_fini) struct buf line = {0}, word = {0}, pattern = {0};
 
-    slice_strip_prefix(&text, slice_of_text(EXCLUDE_BYTE_ORDER_MARK));
+    text = text_without_bom(text);
     while (text.len) {
         enum exclude_verdict verdict;
         struct slice name;

@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "net/tls/pem.h"
 
-#include <limits.h>
-#include <openssl/evp.h>
 #include <string.h>
 
+#include "common/base64.h"
 #include "common/secret.h"
+#include "common/text_file.h"
 
 #define DASHES "-----"
 #define BEGIN DASHES "BEGIN "
 #define END DASHES "END "
 #define SPACE " \t\r\n"
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 /* Returns the offset of the first match, or text.len. */
 static size_t find(struct slice text, const char *word)
@@ -33,23 +32,9 @@ static bool is_one_of(uint8_t byte, const char *set)
 
 static bool starts_line(struct slice text, size_t at)
 {
-    while (at && text.data[at - 1] != '\n' && is_one_of(text.data[at - 1], SPACE BYTE_ORDER_MARK))
+    while (at && text.data[at - 1] != '\n' && is_one_of(text.data[at - 1], SPACE TEXT_BOM_UTF8))
         at--;
     return !at || text.data[at - 1] == '\n';
-}
-
-static bool decode_base64(struct slice digits, struct buf *ret_bytes)
-{
-    int len, padding;
-
-    if (!digits.len || digits.len % 4 || digits.len > INT_MAX)
-        return false;
-    len = EVP_DecodeBlock(buf_reserve(ret_bytes, digits.len), digits.data, (int)digits.len);
-    padding = (digits.data[digits.len - 1] == '=') + (digits.data[digits.len - 2] == '=');
-    if (len <= padding)
-        return false;
-    buf_commit(ret_bytes, (size_t)(len - padding));
-    return true;
 }
 
 static bool decode_body(struct slice body, struct tls_pem_block *block)
@@ -66,7 +51,7 @@ static bool decode_body(struct slice body, struct tls_pem_block *block)
             if (!is_one_of(line.data[i], SPACE))
                 buf_append_byte(&digits, line.data[i]);
     }
-    is_decoded = decode_base64(buf_slice(&digits), &block->der);
+    is_decoded = buf_len(&digits) && base64_decode(buf_slice(&digits), &block->der);
     secret_fini(&digits);
     return is_decoded;
 }
