@@ -19,7 +19,7 @@ endif
 
 # Password hashes and signed tokens. A separate library, so that the state machine links without OpenSSL, libxcrypt and json-c.
 noinst_LIBRARIES += libauth-crypto.a
-auth_crypto_libs = libauth-crypto.a $(common_libs) $(CRYPTO_LIBS) $(CRYPT_LIBS) $(JSONC_LIBS)
+auth_crypto_libs = libauth-crypto.a $(net_libs) $(CRYPTO_LIBS) $(CRYPT_LIBS) $(JSONC_LIBS)
 libauth_crypto_a_SOURCES = \
 	auth/jwt.c auth/jwt.h \
 	auth/password.c auth/password.h \

@@ -9,7 +9,6 @@
 #include <openssl/ecdsa.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
-#include <openssl/pem.h>
 #include <openssl/rsa.h>
 #include <openssl/x509.h>
 #include <stdio.h>
@@ -22,6 +21,8 @@
 #include "common/invariant.h"
 #include "common/mem.h"
 #include "common/secret.h"
+#include "net/tls/file.h"
+#include "net/tls/pem.h"
 
 #define KEY_FILE_BYTES_MAX 65536u
 #define RSA_BITS_MIN 1024 /* the minimum in Go, and so in etcd */
@@ -162,36 +163,37 @@ static enum status read_file(const char *path, struct buf *out, struct error *re
     return ST_OK;
 }
 
-/* Stops OpenSSL from prompting for a passphrase. */
-static int no_passphrase(char *capacity, int size, int writes, void *arg)
+static EVP_PKEY *parse_private_key(struct slice pem)
 {
-    (void)capacity;
-    (void)size;
-    (void)writes;
-    (void)arg;
-    return -1;
+    CLEANUP(tls_file_fini) struct tls_file file = {0};
+
+    tls_file_parse(pem, &file);
+    return TAKE(file.key);
 }
 
-static EVP_PKEY *parse_private_key(BIO *pem)
-{
-    return PEM_read_bio_PrivateKey(pem, NULL, no_passphrase, NULL);
-}
-
-static EVP_PKEY *parse_public_key(BIO *pem)
+static EVP_PKEY *decode_public_key(struct slice der)
 {
     EVP_PKEY *key = NULL;
-    OSSL_DECODER_CTX *ctx = OSSL_DECODER_CTX_new_for_pkey(&key, "PEM", NULL, NULL, EVP_PKEY_PUBLIC_KEY, NULL, NULL);
-    X509 *certificate;
+    OSSL_DECODER_CTX *ctx = OSSL_DECODER_CTX_new_for_pkey(&key, "DER", NULL, NULL, EVP_PKEY_PUBLIC_KEY, NULL, NULL);
 
-    (void)OSSL_DECODER_from_bio(ctx, pem);
+    (void)OSSL_DECODER_from_data(ctx, &der.data, &der.len);
     OSSL_DECODER_CTX_free(ctx);
+    return key;
+}
+
+static EVP_PKEY *parse_public_key(struct slice pem)
+{
+    CLEANUP(tls_file_fini) struct tls_file file = {0};
+    struct tls_pem_block block;
+    EVP_PKEY *key = NULL;
+
+    for (struct slice rest = pem; !key && tls_pem_next(&rest, &block); tls_pem_block_fini(&block))
+        if (slice_is(block.label, "PUBLIC KEY") || slice_is(block.label, "RSA PUBLIC KEY"))
+            key = decode_public_key(buf_slice(&block.der));
     if (key)
         return key;
-    (void)BIO_reset(pem);
-    certificate = PEM_read_bio_X509(pem, NULL, no_passphrase, NULL);
-    key = certificate ? X509_get_pubkey(certificate) : NULL;
-    X509_free(certificate);
-    return key;
+    tls_file_parse(pem, &file);
+    return sk_X509_num(file.certificates) ? X509_get_pubkey(sk_X509_value(file.certificates, 0)) : NULL;
 }
 
 /* Checks the key's type, curve and size against the method. */
@@ -206,17 +208,14 @@ static bool key_matches_method(const struct method *m, const EVP_PKEY *key)
     return m->family == ED25519 || EVP_PKEY_get_bits(key) >= RSA_BITS_MIN;
 }
 
-static enum status read_key(const struct method *m, const char *path, EVP_PKEY *(*parse)(BIO *pem), EVP_PKEY **ret_key,
+static enum status read_key(const struct method *m, const char *path, EVP_PKEY *(*parse)(struct slice pem), EVP_PKEY **ret_key,
                             struct error *ret_error)
 {
     CLEANUP(secret_fini) struct buf file = {0};
     EVP_PKEY *key;
-    BIO *pem;
 
     RETURN_IF_ERROR(read_file(path, &file, ret_error));
-    pem = BIO_new_mem_buf(buf_slice(&file).data, (int)buf_len(&file));
-    key = parse(pem);
-    BIO_free(pem);
+    key = parse(buf_slice(&file));
     *ret_key = key; /* the signer frees it, also after a failure */
     if (!key)
         return error_set(ret_error, ST_BAD_ARGUMENT,

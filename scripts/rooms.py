@@ -13,7 +13,7 @@ MAY_USE = {
     "mvcc": {"common"},
     "net": {"common"},
     "proto": {"common"},
-    "auth": {"common", "mvcc", "proto"},
+    "auth": {"common", "mvcc", "proto", "net"},
     "raftd/wal": {"common", "raft"},
     "raftd/state": {"common", "raft", "mvcc", "proto", "auth"},
     "raftd/node": {"common", "raft", "mvcc", "proto", "auth", "raftd/state", "raftd/wal"},

@@ -2,20 +2,24 @@
 #include "ctl/certs/applicant.h"
 
 #include "common/cleanup.h"
+#include "net/tls/pem.h"
 #include "proto/certificates.h"
 
 #define PEM_BYTES_MAX 8192u /* bounds the time to decode a certificate */
-#define PEM_BEGIN "-----BEGIN"
 #define NOT_ISSUED "the cluster's CA has not issued these certificates to one machine; join with a new invitation"
 
 /* Any other block, such as a private key, could take long to decode. */
 static bool is_one_certificate(struct slice pem)
 {
-    const uint8_t *begin = pem.len && pem.len <= PEM_BYTES_MAX ? memmem(pem.data, pem.len, PEM_BEGIN, strlen(PEM_BEGIN)) : NULL;
-    struct slice rest = begin ? slice_behind(pem, (size_t)(begin - pem.data)) : slice_of_text("");
+    struct tls_pem_block block;
+    unsigned count = 0;
+    bool is_certificate = false;
 
-    return slice_strip_prefix(&rest, slice_of_text(PEM_BEGIN " CERTIFICATE-----")) &&
-           !memmem(rest.data, rest.len, "BEGIN ", strlen("BEGIN "));
+    if (pem.len > PEM_BYTES_MAX)
+        return false;
+    for (; tls_pem_next(&pem, &block); tls_pem_block_fini(&block))
+        is_certificate = !count++ && slice_is(block.label, TLS_PEM_CERTIFICATE);
+    return is_certificate;
 }
 
 static bool is_issued(ProtobufCBinaryData certificate, struct slice bundle)

@@ -1,32 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/certs/bundle.h"
 
-#define BEGIN_LINE "-----BEGIN CERTIFICATE-----"
-#define END_LINE "-----END CERTIFICATE-----"
-
-static bool skip_to(struct slice *rest, const char *text)
-{
-    const uint8_t *found = rest->len ? memmem(rest->data, rest->len, text, strlen(text)) : NULL;
-
-    if (found)
-        *rest = slice_behind(*rest, (size_t)(found - rest->data));
-    return found;
-}
+#include "net/tls/pem.h"
 
 bool bundle_next(struct slice *rest, struct bundle_entry *ret_entry)
 {
-    while (skip_to(rest, BEGIN_LINE)) {
-        struct slice block = *rest;
-        if (!skip_to(rest, END_LINE))
-            return false;
-        *rest = slice_behind(*rest, strlen(END_LINE));
+    struct tls_pem_block block;
+
+    while (tls_pem_next(rest, &block)) {
+        struct slice text = block.text;
+        size_t len = rest->len;
+
+        tls_pem_block_fini(&block);
         slice_strip_prefix(rest, slice_of_text("\r"));
         slice_strip_prefix(rest, slice_of_text("\n"));
-        block.len -= rest->len;
-        for (struct slice later = block; skip_to(&later, BEGIN_LINE); later = slice_behind(later, 1))
-            block = later; /* skips a certificate that is cut short */
-        if (tls_get_key_id(block, ret_entry->id)) {
-            ret_entry->certificate = block;
+        text.len += len - rest->len;
+        if (!block.is_damaged && slice_is(block.label, TLS_PEM_CERTIFICATE) && tls_get_key_id(text, ret_entry->id)) {
+            ret_entry->certificate = text;
             return true;
         }
     }

@@ -60,13 +60,14 @@ bool tls_pem_next(struct slice *text, struct tls_pem_block *ret_block)
 {
     struct tls_pem_block block = {.is_damaged = true};
     size_t at = find(*text, BEGIN);
-    struct slice body, end;
+    struct slice whole, body, end;
 
     while (at < text->len && !starts_line(*text, at))
         at += 1 + find(skip(*text, at + 1), BEGIN);
     if (at >= text->len)
         return false;
-    *text = skip(*text, at + strlen(BEGIN));
+    whole = skip(*text, at);
+    *text = skip(whole, strlen(BEGIN));
     block.label = slice_of(text->data, find(*text, DASHES));
     block.is_encrypted = find(block.label, "ENCRYPTED") < block.label.len;
     body = skip(*text, block.label.len + strlen(DASHES));
@@ -75,6 +76,7 @@ bool tls_pem_next(struct slice *text, struct tls_pem_block *ret_block)
     if (slice_strip_prefix(&end, slice_of_text(END)) && slice_strip_prefix(&end, block.label) &&
         slice_strip_prefix(&end, slice_of_text(DASHES))) {
         block.is_damaged = !decode_body(body, &block);
+        block.text = slice_of(whole.data, whole.len - end.len);
         *text = end;
     }
     *ret_block = block;

@@ -12,7 +12,10 @@
 
 #include "common/buf.h"
 
+#define TLS_PEM_CERTIFICATE "CERTIFICATE"
+
 struct tls_pem_block {
+    struct slice text;  /* from BEGIN to END, without the last line end; empty if there is no END */
     struct slice label; /* such as CERTIFICATE; points into the text */
     bool is_encrypted;  /* according to its label or its headers */
     bool is_damaged;    /* it has no matching END line, or is not base64; der is empty */
