@@ -7,6 +7,7 @@
 #include "common/cleanup.h"
 
 #define ALPHABET "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+/="
+#define ESCAPE_BEGIN "\\u00"
 #define HEX_DIGITS "0123456789abcdefABCDEF"
 
 void armor_encode(const char *label, struct slice bytes, int columns, struct buf *out)
@@ -20,13 +21,13 @@ void armor_encode(const char *label, struct slice bytes, int columns, struct buf
     buf_printf(out, "-----END %s-----\n", label);
 }
 
-/* Removes `prefix` and two hexadecimal digits, if the text begins with them. */
-static bool take_escape(struct slice *rest, const char *prefix, uint8_t *ret_byte)
+/* Removes JSON's escape of one byte, if the text begins with it. */
+static bool take_escape(struct slice *rest, uint8_t *ret_byte)
 {
-    size_t len = strlen(prefix);
+    size_t len = strlen(ESCAPE_BEGIN);
     char digits[3] = "";
 
-    if (rest->len < len + 2 || !slice_has_prefix(*rest, slice_of_text(prefix)))
+    if (rest->len < len + 2 || !slice_has_prefix(*rest, slice_of_text(ESCAPE_BEGIN)))
         return false;
     memcpy(digits, rest->data + len, 2);
     if (strspn(digits, HEX_DIGITS) < 2)
@@ -43,7 +44,7 @@ static void append_letters(struct slice rest, struct buf *out)
         uint8_t c = rest.data[0];
         if (c == '\\' && rest.len > 1 && rest.data[1] && strchr("nrt", rest.data[1]))
             rest = slice_behind(rest, 2);
-        else if (!take_escape(&rest, "\\u00", &c) && !take_escape(&rest, "%", &c))
+        else if (!take_escape(&rest, &c))
             rest = slice_behind(rest, 1);
         if (c && strchr(ALPHABET, c))
             buf_append_byte(out, c);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Base64 between the lines "-----BEGIN LABEL-----" and "-----END LABEL-----". The reader accepts what terminals, mail programs and secret
- * stores make of such a text: other line ends or none, quotes, indentation, UTF-16, the escapes of JSON and URLs, and one more layer of
- * base64. It ignores the text around it, and every byte outside the base64 alphabet. Pure.
+ * stores make of such a text: other line ends or none, quotes, indentation, UTF-16, the escapes of JSON, and one more layer of base64.
+ * It ignores the text around it, and every byte outside the base64 alphabet. Pure.
  */
 #ifndef COMMON_ARMOR_H
 #define COMMON_ARMOR_H

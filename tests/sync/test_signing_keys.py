@@ -7,7 +7,6 @@ import os
 import pathlib
 import subprocess
 import tempfile
-import urllib.parse
 
 import certificates
 import programs
@@ -27,7 +26,6 @@ FORMS = {
     "indented": lambda text: ("key: |\n  " + text.replace("\n", "\n  ")).encode(),
     "UTF-16": lambda text: text.encode("utf-16"),
     "JSON": lambda text: json.dumps(text).replace("/", "\\/").replace("+", "\\u002B").encode(),
-    "URL": lambda text: urllib.parse.quote(text, safe="").encode(),
     "base64": lambda text: base64.encodebytes(text.encode()),
 }
 

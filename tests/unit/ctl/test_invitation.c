@@ -53,8 +53,7 @@ static void pasting_does_no_harm(void **state)
                 {"$ raftctl invite\n", "\r", 7, false},
                 {"\xff\xfe", "\r\n", 0, true},
                 {"{\"value\": \"", "\\r\\n", 0, false},
-                {"\"", "\\u000a", 0, false},
-                {"invitation=", "%0D%0A", 0, false}};
+                {"\"", "\\u000a", 0, false}};
     struct buf clean = {0}, pasted = {0};
 
     (void)state;
