@@ -92,6 +92,11 @@ static enum status explain(struct fs *fs, const bool *ending, const struct probe
                          "%s: the store requires authentication (%s): give -o user=NAME,credentials=FILE, or -o cert=FILE,key=FILE with a "
                          "certificate whose common name is a user",
                          fs->endpoint, text);
+    if (probe->status == ST_BAD_AUTH_TOKEN)
+        return error_set(ret_error, probe->status,
+                         "%s: the store rejected the mount: %s; get a new token. A password that has the form of a token counts as one, so "
+                         "change such a password",
+                         fs->endpoint, text);
     if (!probe->done || !grpc_channel_is_connected(fs->channel))
         return report_no_response(fs, ending, probe->status, ret_error);
     return error_set(ret_error, probe->status, "%s: the store %s: %s", fs->endpoint,

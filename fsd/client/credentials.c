@@ -62,17 +62,6 @@ struct slice credentials_find_token(const struct credentials *c)
 
 /* ---- the content ---- */
 
-static void add_candidate(struct credentials *c, struct slice secret)
-{
-    if (!secret.len || memchr(secret.data, 0, secret.len))
-        return;
-    for (unsigned i = 0; i < c->count; i++)
-        if (slice_equal(c->candidates[i], secret))
-            return;
-    INVARIANT(c->count < CREDENTIALS_CANDIDATES_MAX);
-    c->candidates[c->count++] = secret;
-}
-
 static struct slice first_line(struct slice text)
 {
     struct text_lines lines = {.rest = text};
@@ -100,17 +89,36 @@ static bool find_setting(struct slice text, struct slice *ret_value)
     return false;
 }
 
-static void add_decoded(struct credentials *c, struct slice text)
+static struct slice clean_reading(struct slice text)
 {
     struct text_lines lines = {.rest = text};
-    struct slice line, value;
+    struct slice line = {0}, value;
 
-    add_candidate(c, first_line(text));
     if (!text_next_line(&lines, &line))
-        return;
-    add_candidate(c, line);
-    if (find_setting(text, &value) || text_value(line, &value))
-        add_candidate(c, value);
+        return line;
+    return find_setting(text, &value) || text_value(line, &value) ? value : line;
+}
+
+static bool is_candidate(const struct credentials *c, struct slice secret)
+{
+    for (unsigned i = 0; i < c->count; i++)
+        if (slice_equal(c->candidates[i], secret))
+            return true;
+    return false;
+}
+
+static void add_candidate(struct credentials *c, struct slice secret)
+{
+    if (secret.len && !memchr(secret.data, 0, secret.len) && !is_candidate(c, secret))
+        c->candidates[c->count++] = secret;
+}
+
+static void add_decoded(struct credentials *c, struct slice text)
+{
+    struct slice trimmed = slice_trim(first_line(text));
+
+    add_candidate(c, clean_reading(text));
+    c->is_ambiguous = trimmed.len && !is_candidate(c, trimmed);
 }
 
 enum status credentials_parse(struct credentials *c, const char *path, struct error *ret_error)
@@ -126,6 +134,8 @@ enum status credentials_parse(struct credentials *c, const char *path, struct er
         add_decoded(c, buf_slice(&c->text));
     else if (!c->count)
         return error_set(ret_error, ST_BAD_ARGUMENT, "-o credentials=%s", inner.text);
+    if (!c->count && c->is_ambiguous)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "-o credentials=%s:1: " CREDENTIALS_AMBIGUOUS_TEXT, path);
     if (!c->count)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "-o credentials=%s:1: the file holds no password or token; write one on its first line", path);

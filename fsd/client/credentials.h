@@ -3,12 +3,11 @@
  * The file of -o credentials=, which holds a password or a token.
  *
  * Blanks, quotes, '#' and even a byte order mark are valid in a password, so the file alone does not say whether they belong to it. Parsing
- * therefore yields a few distinct candidates, and the store decides. They are, in this order:
+ * therefore yields up to two distinct candidates, and the store decides. They are, in this order:
  *
  *   1. the first line, byte for byte
- *   2. the first line of the decoded text (common/text_file.h)
- *   3. the first line that is neither blank nor a comment, without the blanks around it
- *   4. the value on that line, without quotes and comment; or the value of the first setting whose name ends with PASSWORD or TOKEN
+ *   2. in the decoded text (common/text_file.h), the value of the first setting whose name ends with PASSWORD or TOKEN; or else the first
+ *      line that is neither blank nor a comment, without blanks, quotes and comment
  */
 #ifndef FSD_CLIENT_CREDENTIALS_H
 #define FSD_CLIENT_CREDENTIALS_H
@@ -17,13 +16,17 @@
 #include "common/error.h"
 
 #define CREDENTIALS_BYTES_MAX 16384u /* the rest of a longer file is ignored */
-#define CREDENTIALS_CANDIDATES_MAX 4u
+#define CREDENTIALS_CANDIDATES_MAX 2u
+#define CREDENTIALS_AMBIGUOUS_TEXT                                                                                                         \
+    "the first line looks like a quoted value, a comment or a setting. If all of it is the password, save it as UTF-8, without a byte "    \
+    "order mark and without blanks around it"
 
 /* A zeroed struct is empty. */
 struct credentials {
     struct buf bytes, text;
     struct slice candidates[CREDENTIALS_CANDIDATES_MAX]; /* not empty, and without NUL; they point into bytes or text */
     unsigned count;
+    bool is_ambiguous; /* raftctl user add would take the first line for a password that is no candidate */
 };
 
 /* Reads and parses the file. Returns ST_BAD_ARGUMENT if it is unreadable, open to other users, or has no candidate. */

@@ -38,6 +38,7 @@ struct identity {
     bool is_mounted;          /* errors are logged; before that they are returned */
     unsigned candidate;       /* of the credentials file: the one being tried, or the one that the store accepted last */
     unsigned candidates;      /* how many the file has */
+    bool is_ambiguous;        /* see struct credentials */
     unsigned rejected;        /* how many of them the store has rejected in this renewal */
     struct error error;
     struct {
@@ -102,8 +103,8 @@ static void on_authenticated(void *arg, enum status st, struct slice message, st
         loop_timer_set(fs->loop, &i->timer, loop_now_ns(fs->loop));
     } else {
         struct slice cause = text.len ? text : slice_of_text(status_text(st));
-        error_set(&i->error, st == ST_OK ? ST_BAD_MESSAGE : st, "-o user=%s,credentials=%s: %.*s", i->conf.user, i->conf.credentials,
-                  (int)cause.len, (const char *)cause.data);
+        error_set(&i->error, st == ST_OK ? ST_BAD_MESSAGE : st, "-o user=%s,credentials=%s: %.*s%s", i->conf.user, i->conf.credentials,
+                  (int)cause.len, (const char *)cause.data, st == ST_AUTH_FAILED && i->is_ambiguous ? "; " CREDENTIALS_AMBIGUOUS_TEXT : "");
         if (!store_may_recover(st) && !(i->is_mounted && status_errno(st) == EAGAIN)) { /* EAGAIN: the store is busy */
             fail(i, i->error.text);
             return;
@@ -140,6 +141,7 @@ static struct slice pick_password(struct identity *i, const struct credentials *
 {
     i->candidates = c->count + (credentials_find_token(c).len > 0);
     i->candidate %= i->candidates;
+    i->is_ambiguous = c->is_ambiguous;
     if (!i->conf.user || i->candidate == c->count || credentials_is_token(c->candidates[i->candidate]))
         return slice_of(NULL, 0);
     return c->candidates[i->candidate];

@@ -2,6 +2,7 @@
 """Credentials, the limits file and a lease's ttl are read as editors and scripts write them."""
 
 import errno
+import itertools
 import os
 import signal
 import subprocess
@@ -10,8 +11,9 @@ import h2c
 import mounts
 import programs
 import pytest
+import raftctl
 import servers
-from access.store_users import PASSWORD, Users
+from access.store_users import PASSWORD, ROOT_PASSWORD, Users
 from conftest import PATIENT, WAIT_SECONDS, read, refusal, wait_until, write
 
 BOM = "\ufeff"
@@ -72,6 +74,21 @@ def test_the_first_line_is_still_taken_literally(try_mount, users):
         users.ctl("user", "add", f"user{n}", f"--new-user-password={password}")
         users.ctl("user", "grant-role", f"user{n}", "app")
         assert try_mount(f"{password}\nanother line\0".encode() if n % 2 else f"{password}\nnote\n".encode(), f"user{n}") == "", password
+
+
+def test_a_file_of_user_add_mounts_or_the_message_names_the_cause(try_mount, users, tmp_path):
+    passwords = ["plain", '"quoted"', "#hash", "a # b", "PASSWORD=x", "'open", "t" * 16 + ".1", "t" * 24 + ".1"]
+    encodings = [str.encode, lambda line: f" {line} \r\n".encode(), lambda line: f"{BOM}{line}\r\n".encode("utf-16-le")]
+    for n, (password, encode) in enumerate(itertools.product(passwords, encodings)):
+        (tmp_path / "password").write_bytes(encode(password))
+        raftctl.run(users.node, "user", "add", f"added{n}", "/app", f"--password-file={tmp_path}/password", f"--user=root:{ROOT_PASSWORD}")
+        said = try_mount(encode(password), f"added{n}")
+        if len(password) == 18:
+            assert "has the form of a token" in said
+        elif encode is str.encode or password.startswith(("plain", "'", "t")):
+            assert said == "", encode(password)
+        else:
+            assert "without a byte order mark and without blanks" in said and password not in said, encode(password)
 
 
 def test_bad_credentials_are_explained_and_not_shown(try_mount):
