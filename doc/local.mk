@@ -46,7 +46,6 @@ EXTRA_DIST += doc/guide/install.md
 EXTRA_DIST += doc/guide/leases-and-locks.md
 EXTRA_DIST += doc/guide/manual-setup.md
 EXTRA_DIST += doc/guide/members.md
-EXTRA_DIST += doc/guide/migrating.md
 EXTRA_DIST += doc/guide/monitoring.md
 EXTRA_DIST += doc/guide/mount-uses.md
 EXTRA_DIST += doc/guide/mount.md

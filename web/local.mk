@@ -20,9 +20,8 @@ web_static = \
 EXTRA_DIST += web/embed $(web_static)
 CLEANFILES += web/page_files.c
 
-# The manual is built in so that the page can link to it without the internet. Files are served by their base names, so
-# guide/migrating.md, which only points to etcd/migrating.md, is left out.
+# The manual is built in so that the page can link to it without the internet. Files are served by their base names.
 web_manual = $(wildcard $(srcdir)/doc/guide/*.md $(srcdir)/doc/reference/*.md $(srcdir)/doc/etcd/*.md)
-web_embedded = $(addprefix $(srcdir)/,$(web_static)) $(sort $(filter-out %/guide/migrating.md,$(web_manual)))
+web_embedded = $(addprefix $(srcdir)/,$(web_static)) $(sort $(web_manual))
 web/page_files.c: $(srcdir)/web/embed $(web_embedded)
 	$(AM_V_GEN)$(MKDIR_P) web && $(SHELL) $(srcdir)/web/embed $(web_embedded) >$@.tmp && mv $@.tmp $@

@@ -23,7 +23,7 @@ FIRST = "748e9a9"
 SECOND = "7d33b9f"
 PREVIOUS = "e79a464"
 LOWER_VERSION = "211a34f"  # the newest release whose cluster version is lower than today's
-ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/raftd.help"))
+ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/single.tar.xz"))
 # The cluster token and the ports of the members in those fixtures.
 TOKEN = "released"
 FIRST_CLIENT_PORT = 24400
@@ -49,9 +49,9 @@ def oldest_and_newest(name):
 
 
 def options_in(text):
-    """Returns {option name: default value} from the output of --help, whose layout changed in 0.3.0. Since 0.8.0, it omits "false"."""
-    options = dict(re.findall(r"^  --(\S+) '(.*?)'  ", text, re.M))
-    for name, value, description in re.findall(r"^  --(\S+)(.*)\n((?: {6}.*\n)+)", "" if options else text, re.M):
+    """Returns {option name: default value} from the output of --help, which omits "false"."""
+    options = {}
+    for name, value, description in re.findall(r"^  --(\S+)(.*)\n((?: {6}.*\n)+)", text, re.M):
         default = re.search(r"Default: (\S+)\.$", " ".join(description.split()))
         unset = "" if value else "false"
         options[name] = default[1] if default and default[1] != "none" else unset

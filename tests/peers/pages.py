@@ -31,8 +31,7 @@ from waiting import PATIENCE_SECONDS
 
 SOURCE = pathlib.Path(__file__).resolve().parents[2]
 GUIDE = SOURCE / "doc" / "guide"
-POINTERS = [GUIDE / "migrating.md"]  # addresses that programs print, whose text is in another part
-MANUAL = [path for part in ("guide", "reference", "etcd") for path in sorted(SOURCE.glob(f"doc/{part}/*.md")) if path not in POINTERS]
+MANUAL = [path for part in ("guide", "reference", "etcd") for path in sorted(SOURCE.glob(f"doc/{part}/*.md"))]
 BLOCK_SECONDS = 2 * PATIENCE_SECONDS
 FENCED = re.compile(r"^ *```.*?^ *```", re.DOTALL | re.MULTILINE)
 HEADING = re.compile(r"^#+ +(.*\S)", re.MULTILINE)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Command lines, units, fstabs and scripts that were written for a released version (tests/released) work with today's programs."""
+"""Command lines, units, fstabs and scripts that were written for the last release (tests/released) work with today's programs."""
 
 import contextlib
 import os
@@ -15,10 +15,10 @@ import mounts
 import pytest
 import releases
 import servers
-import tiers
 from h2c import field
 
 ROOT = releases.DIRECTORY.parent.parent
+RELEASE = releases.DIRECTORY / releases.PREVIOUS
 BUILD = pathlib.Path(os.environ.get("top_builddir", "."))
 # Values for the options whose default in --help is not a valid argument.
 FLAG_VALUES = {
@@ -48,10 +48,7 @@ DEPENDENT_OPTIONS = {"wait-timeout", "interval", "soak", "canary", "max-failed",
 PARSED_VALUES = {"lifetime": "24h", "days": "1", "exclude-from": "/dev/null", "git": "HEAD", "max-delete": "20%", "waves": "1,100%"}
 PARSED_VALUES |= {"uses": "2", "sign": "/dev/null", "allowed-signers": "/dev/null", "to": "2", "chmod": "go-w", "state-dir": "/state"}
 PARSED_VALUES |= {"install": "name", "uninstall": "name", "index": "1", "term": "1"}
-
-each_release = pytest.mark.parametrize("release", [releases.DIRECTORY / name for name in releases.ALL], ids=releases.ALL)
 CONNECTIONS = [("flags", "password"), ("flags", "token"), ("environment", "password")]
-each_with_raftctl = pytest.mark.parametrize("release", releases.with_file("raftctl.help"))
 
 
 def run(*words, **more):
@@ -60,15 +57,14 @@ def run(*words, **more):
     return done.stdout
 
 
-def flags_of(release):
+def released_flags():
     """Returns {option name: default value}."""
-    return releases.options_in((release / "raftd.help").read_text()) | FLAG_VALUES
+    return releases.options_in((RELEASE / "raftd.help").read_text()) | FLAG_VALUES
 
 
-@each_release
 @pytest.mark.parametrize("way", ["flags", "environment"])
-def test_raftd_accepts_every_option(raftd, tmp_path, release, way):
-    flags = flags_of(release)
+def test_raftd_accepts_every_option(raftd, tmp_path, way):
+    flags = released_flags()
     assert len(flags) > 20
     node = servers.Node(raftd, tmp_path)
     own = {word.removeprefix("--"): value for word, value in zip(node.command()[1::2], node.command()[2::2], strict=True)}
@@ -85,11 +81,9 @@ def test_raftd_accepts_every_option(raftd, tmp_path, release, way):
     assert node.files("member/identity") and not re.search(r" warning (server|config): .*(--|ETCD_)", log), log
 
 
-@each_with_raftctl
-def test_raftd_still_accepts_the_options_of_etcd(raftd, tmp_path, release):
-    """The last two sections of --help, which the first release lacks."""
-    headings = r"\n(?:Refused where|Taken with|Unsupported options)"
-    _, refused, ignored = re.split(headings, (releases.DIRECTORY / release / "raftd.help").read_text())
+def test_raftd_still_accepts_the_options_of_etcd(raftd, tmp_path):
+    """The last two sections of --help."""
+    _, refused, ignored = (RELEASE / "raftd.help").read_text().split("\nUnsupported options")
     refused, ignored = (re.findall(r"--(\S+)", " ".join(re.findall(r"^    --.*", text, re.M))) for text in (refused, ignored))
     assert len(refused) > 10 and len(ignored) > 50
     valid = {  # for the options that now take effect
@@ -105,10 +99,9 @@ def test_raftd_still_accepts_the_options_of_etcd(raftd, tmp_path, release):
         kv.put(node, b"k", b"v")
 
 
-@each_release
-def test_help_and_version_options_work(raftd, release):
+def test_help_and_version_options_work(raftd):
     raftfs = mounts.find_raftfs()
-    assert set(INFO_OPTIONS) <= flags_of(release).keys()
+    assert set(INFO_OPTIONS) <= released_flags().keys()
     for question in INFO_OPTIONS:
         assert run(raftd, f"--{question}")
     for question in ("-h", "--help", "-V", "--version") if raftfs else ():
@@ -130,10 +123,9 @@ def secured(raftd, directory):
         yield node, {"cacert": ca.cert, "cert": pair.cert, "key": pair.key}
 
 
-@each_release
-def test_raftfs_accepts_every_option(raftd, tmp_path, release):
+def test_raftfs_accepts_every_option(raftd, tmp_path):
     raftfs = releases.todays_raftfs()
-    names = re.findall(r"^  -o (\w+=?)", (release / "raftfs.help").read_text(), re.M)
+    names = re.findall(r"^  -o (\w+=?)", (RELEASE / "raftfs.help").read_text(), re.M)
     assert len(names) > 8
     for name in MOUNT_LISTED_ONLY.intersection(names):
         names.remove(name)
@@ -145,11 +137,7 @@ def test_raftfs_accepts_every_option(raftd, tmp_path, release):
     values["credentials"].write_text(PASSWORD)
     values["credentials"].chmod(0o600)
     values["keep"].mkdir(mode=0o700)
-    with contextlib.ExitStack() as stack:
-        if "cacert=" in names:
-            node, tls = stack.enter_context(secured(raftd, tmp_path))
-        else:
-            node, tls = stack.enter_context(servers.Node(raftd, tmp_path)), {}
+    with secured(raftd, tmp_path) as (node, tls):
         kv.put(node, b"/file", b"value")
         for commit, left_out in (("auto", "ro"), ("write", "inotify"), ("close", "ro")):  # ro and inotify exclude each other
             values |= tls | {"commit": commit}
@@ -159,7 +147,7 @@ def test_raftfs_accepts_every_option(raftd, tmp_path, release):
                 assert file.read_bytes() == b"value"
                 info = file.stat()
                 assert (info.st_uid, info.st_gid, info.st_mode & 0o777) == (int(values["uid"]), int(values["gid"]), 0o600)
-                assert (".revisions" in os.listdir(mount.path)) == ("views" in names)
+                assert ".revisions" in os.listdir(mount.path)
                 assert bool(os.statvfs(file).f_flag & os.ST_RDONLY) == ("ro" in options)
                 if "ro" not in options:
                     pathlib.Path(mount.at(commit)).write_bytes(b"written")
@@ -167,13 +155,13 @@ def test_raftfs_accepts_every_option(raftd, tmp_path, release):
 
 
 class Raftctl:
-    """Runs the commands of a release's raftctl.help. Each gets all of its options: those of the test, and the old defaults of the rest."""
+    """Runs the commands of the release's raftctl.help. Each gets all of its options: those of the test, and the old defaults of the rest."""
 
-    def __init__(self, program, release, connection, way="flags"):
+    def __init__(self, program, connection, way="flags"):
         self.program = program
         self.connection = connection
         self.way = way
-        pages, _, shared = (releases.DIRECTORY / release / "raftctl.help").read_text().partition("$ raftctl help connection\n")
+        pages, _, shared = (RELEASE / "raftctl.help").read_text().partition("$ raftctl help connection\n")
         pages = re.sub(r"^For .* see raftctl help connection\.$", lambda _: shared, pages, flags=re.M)
         sections = re.split(r"^\$ raftctl (.*?) ?--help\n", pages, flags=re.M)
         texts = dict(zip(sections[1::2], sections[2::2], strict=True))
@@ -222,19 +210,17 @@ def use_online_commands(ctl, node, directory):
     assert len(ctl("log", "/app/limit").splitlines()) == 2
     assert re.fullmatch(rf"{second} +\S+ +user root +change +/app/limit\n", ctl("log", "/app/limit", limit=1))
     assert ctl("revert", second, "/app", dry_run="true") == "change  /app/limit\n"
-    if "undo" in ctl.options:
-        assert "/app/limit" in ctl("undo", "/app", dry_run="true")
+    assert "/app/limit" in ctl("undo", "/app", dry_run="true")
     kv.put(node, b"/app/limit", b"3")
     ctl("revert", second, "/app", force="true")
     assert kv.get(node, b"/app/limit") == b"1"
-    if "sync" in ctl.options:
-        use_file_commands(ctl, node, directory)
-        use_admin_commands(ctl, node)
+    use_file_commands(ctl, node, directory)
+    use_admin_commands(ctl, node)
     ctl("snapshot save", directory / "backup")
 
 
 def use_file_commands(ctl, node, directory):
-    """The commands that release 0.3.0 added for files. /app/limit is 1, and DIRECTORY/source/limit is 2."""
+    """/app/limit is 1, and DIRECTORY/source/limit is 2."""
     ctl("put", "/other/file", "text", mode="600")
     assert ctl("get", "/other/file") == "text" and "file" in ctl("ls", "/other") and "/other" in ctl("du")
     ctl("rm", "/other", recursive="true", r="true")
@@ -246,15 +232,12 @@ def use_file_commands(ctl, node, directory):
 
 
 def use_admin_commands(ctl, node):
-    """The commands that release 0.3.0 added for members, users and leases."""
     assert node.name in ctl("status") and node.name in ctl("member list")
     ctl("user add", "reader", "/app", read_only="true", no_password="true")
     assert "reader" in ctl("user list")
-    if "user revoke" in ctl.options:
-        ctl("user revoke", "reader", "/app")
+    ctl("user revoke", "reader", "/app")
     ctl("user remove", "reader")
-    if "user clean" in ctl.options:
-        ctl("user clean", "reader")
+    ctl("user clean", "reader")
     node.call("/etcdserverpb.Lease/LeaseGrant", field(1, 3600) + field(2, 0xABC))
     assert "0000000000000abc" in ctl("leases")
     ctl("leases revoke", "0000000000000abc")
@@ -267,8 +250,7 @@ def use_offline_commands(ctl, node, directory):
     node.stop()
     ctl("check", node.data_dir)
     assert str(revision) in ctl("snapshot status", directory / "backup")
-    if "snapshot export" in ctl.options:
-        ctl("snapshot export", directory / "backup", directory / "exported")
+    ctl("snapshot export", directory / "backup", directory / "exported")
     node.wipe()
     ctl("snapshot restore", directory / "backup", "--bump-revision", 1000, "--mark-compacted", *node.command()[1:])
     node.tls, node.metadata = certificates.client_context(node.ca, node.ca.issue("root")), {}
@@ -276,40 +258,34 @@ def use_offline_commands(ctl, node, directory):
     assert kv.get(node, b"/app/limit") == b"1" and kv.revision(node) == revision + 1000
 
 
-@pytest.mark.parametrize("release", releases.oldest_and_newest("raftctl.help"))
-@pytest.mark.parametrize(("way", "login"), tiers.variants(CONNECTIONS, CONNECTIONS[1:]))
-def test_raftctl_accepts_every_command_and_option(raftd, raftctl, tmp_path, release, way, login):
+@pytest.mark.parametrize(("way", "login"), CONNECTIONS)
+def test_raftctl_accepts_every_command_and_option(raftd, raftctl, tmp_path, way, login):
     with secured(raftd, tmp_path) as (node, tls):
-        ctl = Raftctl(raftctl, release, connection_to(node, tls, login), way)
+        ctl = Raftctl(raftctl, connection_to(node, tls, login), way)
         use_online_commands(ctl, node, tmp_path)
         use_offline_commands(ctl, node, tmp_path)
     assert ctl.unused <= PARSED_ONLY
 
 
-@each_with_raftctl
-def test_raftctl_parses_the_options_of_every_command(raftctl, release, monkeypatch):
+def test_raftctl_parses_the_options_of_every_command(raftctl, monkeypatch):
     monkeypatch.delenv("ETCDCTL_DIAL_TIMEOUT", raising=False)  # it would conflict with the flag
-    for command, options in Raftctl(raftctl, release, {}).options.items():
+    for command, options in Raftctl(raftctl, {}).options.items():
         assert run(raftctl, *command.split(), *(f"--{name}={value or PARSED_VALUES.get(name, '')}" for name, value in options.items()), "--help")
 
 
-@pytest.mark.parametrize("release", releases.oldest_and_newest("raftctl.help"))
-def test_raftctl_help_and_version_options_work(raftctl, release):
-    for words in ("-h", "--help", "--version", *(f"{command} --help" for command in Raftctl(raftctl, release, {}).options)):
+def test_raftctl_help_and_version_options_work(raftctl):
+    for words in ("-h", "--help", "--version", *(f"{command} --help" for command in Raftctl(raftctl, {}).options)):
         assert run(raftctl, *words.split())
 
 
-@pytest.mark.parametrize("release", releases.by_tier(releases.with_file("raftctl.help")))
-def test_a_released_raftctl_works_with_todays_raftd(raftd, raftctl, tmp_path, release):
-    old = releases.program("raftctl", release)
+def test_the_released_raftctl_works_with_todays_raftd(raftd, raftctl, tmp_path):
+    old = releases.program("raftctl", releases.PREVIOUS)
     with secured(raftd, tmp_path) as (node, tls):
-        use_online_commands(Raftctl(old, release, connection_to(node, tls, "password")), node, tmp_path)
-        use_offline_commands(Raftctl(raftctl, release, {}), node, tmp_path)
+        use_online_commands(Raftctl(old, connection_to(node, tls, "password")), node, tmp_path)
+        use_offline_commands(Raftctl(raftctl, {}), node, tmp_path)
 
 
-@pytest.mark.parametrize(
-    "release", releases.by_tier(["d41f0b5", "cd66bab", "f649e04", "8b91541", "211a34f", "9b0bbb1", "0abef74", "fa9a11e", "e79a464"])
-)
+@pytest.mark.parametrize("release", releases.by_tier(name for name in releases.ALL if name not in (releases.FIRST, releases.SECOND)))
 def test_a_directory_that_a_release_synced_is_taken_over(raftd, raftctl, tmp_path, release):
     with servers.Node(raftd, tmp_path) as node:
         for value, program in enumerate([releases.program("raftctl", release), raftctl]):
@@ -318,10 +294,9 @@ def test_a_directory_that_a_release_synced_is_taken_over(raftd, raftctl, tmp_pat
             assert (tmp_path / "synced" / "limit").read_text() == str(value)
 
 
-@pytest.mark.parametrize("release", releases.by_tier(releases.with_file("full.tar.xz")))
-def test_a_released_raftfs_uses_attributes_deltas_and_leases_of_todays_raftd(raftd, tmp_path, release):
+def test_the_released_raftfs_uses_attributes_deltas_and_leases_of_todays_raftd(raftd, tmp_path):
     """Over TLS and as a user. Today's raftfs shows the same files."""
-    new, old = releases.todays_raftfs(), releases.program("raftfs", release)
+    new, old = releases.todays_raftfs(), releases.program("raftfs", releases.PREVIOUS)
     (tmp_path / "password").write_text(PASSWORD)
     (tmp_path / "password").chmod(0o600)
     with secured(raftd, tmp_path) as (node, tls):
@@ -367,14 +342,13 @@ def test_the_private_store_of_a_release_is_found(raftd, release):
 
 
 def test_build_and_test_commands_still_exist():
-    """Users' scripts may rely on the commands that a release's README and HACKING documented."""
+    """Users' scripts may rely on the commands that the release's README and HACKING documented."""
     makefile = (BUILD / "Makefile").read_text()
     options = run(ROOT / "configure", "--help")
-    for release in releases.DIRECTORY.glob("*/workshop"):
-        for kind, name in (line.split() for line in release.read_text().splitlines()):
-            if kind == "script":
-                assert os.access(ROOT / name, os.X_OK), name
-            elif kind == "make":
-                assert re.search(rf"^#?{name}(\$\(EXEEXT\))?:", makefile, re.M), name  # "#": it needs a configure option
-            else:
-                assert re.search(rf"^  --(enable|disable|with|without)-{name}\b", options, re.M), name
+    for kind, name in (line.split() for line in (RELEASE / "workshop").read_text().splitlines()):
+        if kind == "script":
+            assert os.access(ROOT / name, os.X_OK), name
+        elif kind == "make":
+            assert re.search(rf"^#?{name}(\$\(EXEEXT\))?:", makefile, re.M), name  # "#": it needs a configure option
+        else:
+            assert re.search(rf"^  --(enable|disable|with|without)-{name}\b", options, re.M), name
