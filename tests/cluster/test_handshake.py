@@ -11,11 +11,13 @@ import struct
 import kv
 import pytest
 import servers
+import tiers
 from conftest import SteppedCluster
 from peer_frames import CLUSTER, DISMISSAL, GREETING, MAGIC, MESSAGE, OLD_VERSION, QUESTION, REFUSAL, VERSION, Dialler, Ids, frame, greeting
 from waiting import wait_until
 
 MEMBERS_MAX = 158  # of a cluster; who knows none of them must hear all
+APPEND, HEARTBEAT, READ_INDEX_RESPONSE = 3, 8, 16  # enum raft_message_type
 
 
 def message(sender, to, kind, term=0, index=0, flags=0, entries=b"", count=0):
@@ -286,36 +288,36 @@ def test_what_is_no_greeting_ends_the_connection(node, data):
 
 
 def random_message(chance, sender, to):
-    numbers = [0, 1, 2, 5, 100, 1 << 32, (1 << 63) - 1, (1 << 64) - 1]
-    body = struct.pack("<BBBBQQ", MESSAGE, chance.randrange(32), chance.randrange(4), 0, sender, to)
-    # A term of the far future would be believed, as Raft must; the rest is nonsense of the present.
-    body += struct.pack("<Q", chance.choice([0, 1, 2]))
-    body += struct.pack("<6Q", *(chance.choice(numbers) for _ in range(6)))
-    return frame(body + struct.pack("<I", chance.choice([0, 0, 0, 1, 0xFFFFFFFF])))
+    """Returns a well-formed message with random fields."""
+    beyond_log = [1 << 32, (1 << 63) - 1, (1 << 64) - 1]
+    kind = chance.randrange(32)
+    log_term, index, commit, *others = (chance.choice([0, 1, 2, 5, 100, *beyond_log]) for _ in range(6))
+    # A member stops by design on a proof that it, or its leader, has lost committed entries (raft/advance.c, raft/ahead.c).
+    if kind == HEARTBEAT:
+        commit = chance.choice([0, 1, 2])
+    if kind in (APPEND, READ_INDEX_RESPONSE):
+        index = chance.choice([0, *beyond_log])
+    term = chance.choice([0, 1, 2])  # Raft must believe a higher one
+    return frame(struct.pack("<BBBB9QI", MESSAGE, kind, chance.randrange(4), 0, sender, to, term, log_term, index, commit, *others, 0))
 
 
 def test_a_member_that_raves(cluster, ids):
     """Frames of every kind with random fields, as from a member with broken memory: nobody ends, nothing is lost."""
     with cluster[0].channel() as channel:
         kv.put(channel, b"k", b"v")
-    # A valid message can prove that the leader lacks committed entries, which stops a member by design (raft/ahead.c).
-    # With this seed, an invalid frame ends each connection before any such message.
-    chance = random.Random(7)
+    chance, sender, to = random.Random(tiers.seed()), ids.members[1], ids.members[0]
+    cluster[1].pause()  # else the real one takes its place back
     for _ in range(30):
-        # Drawn in advance, so that the next connection's frames do not depend on when this one ends.
-        frames = [random_message(chance, ids.members[1], ids.members[0]) for _ in range(40)]
+        frames = [random_message(chance, sender, to) for _ in range(40)]
+        # This one lacks its entries, and ends the connection. The member has then read all the others.
+        frames.append(message(sender, to, chance.randrange(32), count=chance.choice([1, 0xFFFFFFFF])))
         with Dialler(cluster[0]) as dialler:
             dialler.send(ids.greeting(1, 0))
-            answer = dialler.answer()
-            if answer is None:
-                continue  # the real one took its place back, before the answer was out
-            assert answer[0] == GREETING
-            try:
-                for data in frames:
-                    dialler.send(data)
-            except (BrokenPipeError, ConnectionResetError):
-                pass  # sent away
-    assert [node.is_running() for node in cluster] == [True] * 3, cluster[0].log_tail()
+            assert dialler.answer()[0] == GREETING
+            dialler.send(b"".join(frames))
+            dialler.wait_closed()
+    cluster[1].resume()
     cluster.wait_ready()
+    assert [node.is_running() for node in cluster] == [True] * 3, cluster[0].log_tail()
     with cluster[2].channel() as channel:
         assert kv.get(channel, b"k") == b"v"
