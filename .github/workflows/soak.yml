@@ -22,7 +22,7 @@ jobs:
       GIT_CONFIG_KEY_0: safe.directory
       GIT_CONFIG_VALUE_0: "*"
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
@@ -32,7 +32,7 @@ jobs:
       - if: failure() # an alarm may not repeat
         run: tar -czf /tmp/alarms.tar.gz --ignore-failed-read build-full/soak /tmp/raftfs.*
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: alarms-${{ strategy.job-index }}
           path: /tmp/alarms.tar.gz

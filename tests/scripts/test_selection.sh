@@ -45,6 +45,8 @@ selected >main
 # shellcheck disable=SC2046 # several words
 scripts/stages $(sed -n 's/.* scripts\/stages //p' "$src/.ci/run" | tr + ' ' | xargs -n 1 | grep -x quick) | grep -v '^==' | sort >gate
 diff all gate || fail "the gate does not run each test of --all exactly once"
+stages_in() { sed -n 's/.* packages/packages/p' "$src/$1" | tr '+ ' '\n' | sort -u; }
+[ "$(stages_in .ci/run)" = "$(stages_in .github/workflows/ci.yml)" ] || fail "the hosted workflow and .ci/run have different stages"
 for test in tests/guide/test_tutorial.py tests/sim/test_few_seeds.sh tests/fuzz/fuzz_frame $(grep '^test_' all); do
     grep -qx "$test" main || fail "scripts/test does not run $test"
 done
