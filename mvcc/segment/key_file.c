@@ -2,15 +2,13 @@
 /* Reads a key file as a whole, and validates it before it reports any key. */
 #include "mvcc/segment/key_file.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/crc32c.h"
+#include "common/file.h"
 
 #define MAGIC_1 "RFTKEYS1" /* without create revision and number */
 #define MAGIC_2 "RFTKEYS2"
@@ -20,22 +18,9 @@
 
 static bool read_file(const char *path, struct buf *out)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    struct stat st;
-    bool ok = fd >= 0 && fstat(fd, &st) == 0;
+    CLEANUP(close_cleanup) int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
 
-    while (ok && buf_len(out) < (size_t)st.st_size) {
-        size_t left = (size_t)st.st_size - buf_len(out);
-        ssize_t n = read(fd, buf_reserve(out, left), left);
-        if (n < 0 && errno == EINTR)
-            continue;
-        ok = n > 0;
-        if (ok)
-            buf_commit(out, (size_t)n);
-    }
-    if (fd >= 0)
-        close(fd);
-    return ok;
+    return fd >= 0 && file_read_all(fd, SIZE_MAX, out);
 }
 
 static struct segment_key read_row(struct reader *r, bool numbers)
