@@ -22,7 +22,6 @@ DIRECTORY = pathlib.Path(__file__).resolve().parent.parent / "released"
 FIRST = "748e9a9"
 SECOND = "7d33b9f"
 PREVIOUS = "e79a464"
-LOWER_VERSION = "211a34f"  # the newest release whose cluster version is lower than today's
 ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/single.tar.xz"))
 # The cluster token and the ports of the members in those fixtures.
 TOKEN = "released"
@@ -38,8 +37,8 @@ def with_file(name):
 
 
 def by_tier(names):
-    """Returns the releases as parameters of a test that runs their programs. The quick tier runs only PREVIOUS and LOWER_VERSION."""
-    return [pytest.param(name, marks=[] if name in (PREVIOUS, LOWER_VERSION) else [pytest.mark.full]) for name in names]
+    """Returns the releases as parameters of a test that runs their programs. The quick tier runs only PREVIOUS."""
+    return [pytest.param(name, marks=[] if name == PREVIOUS else [pytest.mark.full]) for name in names]
 
 
 def oldest_and_newest(name):

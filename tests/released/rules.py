@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Decides which differences from an earlier release are faults, given exceptions.toml."""
+"""Decides which differences from the last release are faults, given exceptions.toml."""
 
 import dataclasses
 import pathlib
@@ -22,7 +22,6 @@ class Result:
 
 @dataclasses.dataclass
 class CaseException:
-    releases: list
     case: str
     error: str
     internal: str = ""
@@ -50,7 +49,6 @@ class CaseException:
 class Replacement:
     """Changes one expectation in a file of a release, so that the rest of its case still runs."""
 
-    releases: list
     file: str
     old: str
     new: str
@@ -68,7 +66,6 @@ class Replacement:
 
 @dataclasses.dataclass
 class CostException:
-    releases: list
     operation: str
     counter: str
     rule: str

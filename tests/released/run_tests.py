@@ -154,7 +154,7 @@ def main():
     files = everything if options.all else select(tree, options.patterns)
     if not files:
         parser.error(f"{release} has no black-box test that matches {' '.join(options.patterns)}")
-    exceptions, _, replacements = ([entry for entry in entries if release in entry.releases] for entries in rules.read_exceptions())
+    exceptions, _, replacements = rules.read_exceptions()
     faults = [f"{exception.case}: no such file runs; delete its exception" for exception in exceptions if exception.file not in everything]
     faults += rules.reason_faults(exceptions + replacements, news_since(tree))
     faults += replace_expectations(tree, replacements)

@@ -51,6 +51,6 @@ def test_costs_beside_the_last_release(tmp_path, clock):
             found += rules.excesses(operation, before, today, rules.SCALE if cost.is_per_file else 1)
     aged = costs.measure(current, tmp_path / "aged", clock, FILE_COUNTS[0], SMALL_BYTES, UNRELATED * rules.SCALE, costs.ALL_PARTS)
     found += compare_ages(new[0], aged)
-    exceptions = [exception for exception in rules.read_exceptions()[1] if RELEASE in exception.releases]
+    _, exceptions, _ = rules.read_exceptions()
     if faults := list(rules.cost_faults(found, exceptions)):
         pytest.fail("\n".join(faults), pytrace=False)

@@ -10,7 +10,7 @@ import run_tests
 import unchanged
 from rules import CaseException, CostException, Replacement, Result
 
-EXCEPTION = CaseException([], "test_a.py::test_b", "old text", news="prints a new text")
+EXCEPTION = CaseException("test_a.py::test_b", "old text", news="prints a new text")
 
 
 @pytest.mark.parametrize(
@@ -59,14 +59,14 @@ def test_a_file_that_does_not_run_to_its_end_fails(tree, code, status):
 @pytest.mark.parametrize(("rest", "status"), [("pass", 0), ("assert 0", 1)])
 def test_the_rest_of_a_case_runs_after_a_replaced_expectation(tree, rest, status):
     (tree / "tests/test_a.py").write_text(f"def test(): assert 'new' == 'old'; {rest}")
-    assert not run_tests.replace_expectations(tree, [Replacement([], "tests/test_a.py", "old", "new")])
+    assert not run_tests.replace_expectations(tree, [Replacement("tests/test_a.py", "old", "new")])
     assert run_tests.run_files(tree, tree, ["test_a.py"], []) == status
 
 
 @pytest.mark.parametrize(("file", "old"), [("page", "absent"), ("page", "twice"), ("missing", "once")])
 def test_a_replacement_must_fit_one_place(tmp_path, file, old):
     (tmp_path / "page").write_text("once twice twice")
-    (fault,) = run_tests.replace_expectations(tmp_path, [Replacement([], file, old, "new")])
+    (fault,) = run_tests.replace_expectations(tmp_path, [Replacement(file, old, "new")])
     assert file in fault
 
 
@@ -136,5 +136,5 @@ def test_a_count_may_not_follow_unrelated_keys(aged, broken):
 
 
 def test_an_exception_for_a_cost_has_a_limit_and_must_be_needed():
-    exception = CostException([], "cp", "requests", "rise", 2, "a reason")
+    exception = CostException("cp", "requests", "rise", 2, "a reason")
     assert [bool(list(rules.cost_faults(excesses((4, 4), (n, n), 1), [exception]))) for n in (4, 8, 9)] == [True, False, True]
