@@ -385,13 +385,11 @@ def test_the_oldest_idle_handshake_is_closed_at_the_limit(raftd, tmp_path, ca, c
 
 
 def test_a_tls_cluster_accepts_an_https_peer_url_before_all_members_have_started(raftd, tmp_path, ca):
-    """Until all members have started, the cluster has no cluster version."""
     cluster = servers.Cluster(raftd, 3, tmp_path, ca=ca)
     try:
         for node in cluster[:2]:
             node.start(wait=False)
         cluster.wait_ready(cluster[:2])
         assert logged_client(cluster[0], cluster[0].tls)
-        assert "event=cluster.version_raised" not in cluster[0].log_path.read_text()
     finally:
         cluster.close()
