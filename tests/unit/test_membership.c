@@ -7,7 +7,6 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "proto/state.pb-c.h"
-#include "raftd/state/members/cluster_version.h"
 #include "raftd/state/members/membership.h"
 #include "tests/unit/check.h"
 #include "tests/unit/node_cluster.h"
@@ -119,9 +118,6 @@ static void only_a_forced_new_cluster_promotes_a_replica(void **state)
     struct members m = three();
 
     (void)state;
-    m.level = LEVEL_0_2;
-    assert_int_equal(membership_check_request(&m, &add), ST_REPLICAS_NEED_VERSION);
-    m.level = LEVEL_0_3;
     assert_int_equal(membership_check_request(&m, &add), ST_OK);
     change(&m, MEMBER_ADD_REPLICA, 4, urls + 3);
     assert_int_equal(membership_check_request(&m, &promote), ST_MEMBER_IS_REPLICA);

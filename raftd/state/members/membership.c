@@ -8,7 +8,6 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "proto/state.pb-c.h"
-#include "raftd/state/members/cluster_version.h"
 
 #define IN_SYNC_PERCENT 90 /* etcd: readyPercentThreshold */
 
@@ -189,8 +188,6 @@ void membership_apply(struct members *m, const struct member_change *c, const st
 
 enum status membership_check_request(const struct members *m, const struct member_change *c)
 {
-    if (c->kind == MEMBER_ADD_REPLICA && m->level < LEVEL_0_3)
-        return ST_REPLICAS_NEED_VERSION;
     /* A lagging replica that missed the promotion would not connect to this member when it leads, and so would never catch up. */
     return c->kind == MEMBER_PROMOTE && members_is_replica(m, c->id) && !PLANTED(replica_promoted) ? ST_MEMBER_IS_REPLICA : ST_OK;
 }

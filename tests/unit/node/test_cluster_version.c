@@ -278,6 +278,22 @@ static void a_grant_waits_for_the_raise_but_not_for_an_absent_founder(void **sta
     node_cluster_fini(&c);
 }
 
+static void a_new_replica_waits_for_the_raise(void **state)
+{
+    char url[] = "http://replica:2380", *urls[] = {url};
+    struct member_change add = {.kind = MEMBER_ADD_REPLICA, .id = 4, .peer_urls = urls, .peer_url_count = 1};
+    enum status st = ST_COUNT;
+
+    (void)state;
+    begin_at_zero();
+    assert_int_equal(node_change_members(c.nodes[0].node, NULL, &add, INT64_MAX, on_done, &st, NULL), ST_OK);
+    node_cluster_steps(&c, 50);
+    assert_int_equal(st, ST_COUNT);
+    publish_two();
+    assert_true(st == ST_OK && members_is_replica(table(1), 4));
+    node_cluster_fini(&c);
+}
+
 static void a_hold_below_the_minimum_ends(void **state)
 {
     Raftfs__State__LevelHold hold = RAFTFS__STATE__LEVEL_HOLD__INIT;
@@ -343,6 +359,7 @@ int main(void)
         cmocka_unit_test(a_restart_after_the_raise_costs_one_announcement),
         cmocka_unit_test(members_are_not_idle_before_the_upgrade_is_complete),
         cmocka_unit_test(a_grant_waits_for_the_raise_but_not_for_an_absent_founder),
+        cmocka_unit_test(a_new_replica_waits_for_the_raise),
         cmocka_unit_test(a_hold_below_the_minimum_ends),
         cmocka_unit_test(writes_wait_until_a_member_of_the_first_release_is_removed),
         cmocka_unit_test(the_first_release_stops_a_raise_that_is_already_proposed),
