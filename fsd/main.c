@@ -68,7 +68,7 @@ static enum status use_backup(struct mount_conf *conf, int *ret_keeper_fd, struc
     return backup_store_start(conf->source, &conf->endpoints[0], ret_keeper_fd, ret_error);
 }
 
-/* The mount of raftctl init and join needs no option, so the same unit works with release 0.3.0. */
+/* The mount of raftctl init and join needs no option. */
 static enum status use_machine_endpoints(struct mount_conf *conf, struct error *ret_error)
 {
     struct machine_endpoints e;

@@ -83,7 +83,7 @@ const Mvccpb__KeyValue *txn_kv(const Etcdserverpb__TxnResponse *r, size_t n);
 enum {
     WATCH_OF_TREE = 1,      /* raftd may send deltas (mvccpb.Part), and the event of an attribute key whose file has not changed */
     WATCH_LARGE_VALUES = 2, /* without it, raftd sends only the size of a large value */
-    WATCH_KEYS_ONLY = 4,    /* raftd 0.4.0 and later send no values */
+    WATCH_KEYS_ONLY = 4,    /* raftd sends no values */
     WATCH_AUTHORS = 8       /* raftd names the author of each event */
 };
 

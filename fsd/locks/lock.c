@@ -424,9 +424,8 @@ static void start_request(struct op *op);
 static void explain_denial(struct locks *all)
 {
     if (!all->has_explained_denial)
-        log_warning(
-            "mount.shared_lock_denied",
-            "the store denied a shared lock; on etcd and raftd 0.2.0, grant write permission on the lock keys (see LOCKS in raftfs(8))");
+        log_warning("mount.shared_lock_denied",
+                    "the store denied a shared lock; on etcd, grant write permission on the lock keys (see LOCKS in raftfs(8))");
     all->has_explained_denial = true;
 }
 

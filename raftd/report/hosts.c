@@ -179,7 +179,7 @@ static enum severity add_problem(struct host_tally *t, enum problem_id id, const
     p->severity = report_text(t->arena, severity_name(severity));
     p->path = d->path;
     report_merge_problems(t->arena, &d->problems, &d->n_problems, &p, 1);
-    if (id != PROBLEM_HOSTS_OUTDATED) /* raftctl 0.7.0 would show it in its first line */
+    if (id != PROBLEM_HOSTS_OUTDATED) /* `health` leaves it out; see report.proto */
         report_worsen(t->arena, &d->health, severity);
     return severity;
 }
