@@ -10,7 +10,7 @@
 #define DASHES "-----"
 #define BEGIN DASHES "BEGIN "
 #define END DASHES "END "
-#define SPACE " \t\r\n"
+#define SPACE " \t\r\n\xc2\xa0" /* with the no-break space, which a copy from a web page can have */
 
 /* Returns the offset of the first match, or text.len. */
 static size_t find(struct slice text, const char *word)

@@ -94,6 +94,22 @@ static void public_key_verifies_etcd_tokens(void **state)
     }
 }
 
+static void key_may_have_no_break_spaces_at_line_ends(void **state)
+{
+    struct buf text = {0};
+
+    (void)state;
+    for (const char *c = KEY_EC384; *c; c++) {
+        if (*c == '\n')
+            buf_append_text(&text, "\xc2\xa0");
+        buf_append_byte(&text, (uint8_t)*c);
+    }
+    buf_append_byte(&text, 0);
+    write_file("copied", (const char *)buf_slice(&text).data);
+    jwt_free(opened("sign-method=ES384,pub-key=%/copied"));
+    buf_fini(&text);
+}
+
 static void other_methods_are_rejected(void **state)
 {
     (void)state;
@@ -311,6 +327,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(public_key_verifies_etcd_tokens),
+        cmocka_unit_test(key_may_have_no_break_spaces_at_line_ends),
         cmocka_unit_test(other_methods_are_rejected),
         cmocka_unit_test(private_key_signs_tokens),
         cmocka_unit_test(algorithm_confusion_is_rejected),
