@@ -10,6 +10,7 @@
 
 #include "common/cleanup.h"
 #include "common/escape.h"
+#include "common/file.h"
 #include "common/limits.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/runner.h"
@@ -17,8 +18,6 @@
 #include "ctl/tree/file_tree.h"
 #include "fskeys/ns.h"
 #include "proto/directory_ranges.h"
-
-#define READ_BYTES 65536u
 
 struct change {
     const struct admin_args *args;
@@ -183,15 +182,11 @@ static enum status parse_mode(const struct admin_args *a, mode_t *ret_mode, stru
 
 static enum status read_input(struct buf *ret_value, struct error *ret_error)
 {
-    size_t len;
-
-    do {
-        len = fread(buf_reserve(ret_value, READ_BYTES), 1, READ_BYTES, stdin);
-        buf_commit(ret_value, len);
-        if (buf_len(ret_value) > REQUEST_BYTES_CEILING)
-            return error_set(ret_error, ST_LIMIT, "standard input exceeds the largest possible value (15 MiB); split it");
-    } while (len == READ_BYTES);
-    return ferror(stdin) ? error_set(ret_error, ST_IO, "cannot read standard input: %s", strerror(errno)) : ST_OK;
+    if (!file_read_all(STDIN_FILENO, REQUEST_BYTES_CEILING + 1, ret_value))
+        return error_set(ret_error, ST_IO, "cannot read standard input: %s", strerror(errno));
+    if (buf_len(ret_value) > REQUEST_BYTES_CEILING)
+        return error_set(ret_error, ST_LIMIT, "standard input exceeds the largest possible value (15 MiB); split it");
+    return ST_OK;
 }
 
 /* A script may store a file's name on purpose, and cron would mail the warning, so only a terminal gets it. */
