@@ -159,7 +159,8 @@ static enum status read_file(const char *path, struct buf *out, struct error *re
     if (fd < 0 || !file_read_all(fd, KEY_FILE_BYTES_MAX, out))
         return error_set(ret_error, ST_BAD_ARGUMENT, "cannot read the key file %s: %s", path, strerror(errno));
     if (buf_len(out) == KEY_FILE_BYTES_MAX || !buf_len(out))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "cannot load a key from %s: the file is %s", path, buf_len(out) ? "too large" : "empty");
+        return error_set(ret_error, ST_BAD_ARGUMENT, "cannot load a key from %s: the file is %s", path,
+                         buf_len(out) ? "too large" : "empty");
     return ST_OK;
 }
 

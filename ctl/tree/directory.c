@@ -11,7 +11,6 @@
 #include "ctl/tree/links.h"
 #include "ctl/tree/tree.h"
 
-
 struct walk {
     struct tree *tree;
     const struct tree_filter *filter;

@@ -326,12 +326,9 @@ static int tear_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(public_key_verifies_etcd_tokens),
-        cmocka_unit_test(key_may_have_no_break_spaces_at_line_ends),
-        cmocka_unit_test(other_methods_are_rejected),
-        cmocka_unit_test(private_key_signs_tokens),
-        cmocka_unit_test(algorithm_confusion_is_rejected),
-        cmocka_unit_test(claims_are_validated),
+        cmocka_unit_test(public_key_verifies_etcd_tokens), cmocka_unit_test(key_may_have_no_break_spaces_at_line_ends),
+        cmocka_unit_test(other_methods_are_rejected),      cmocka_unit_test(private_key_signs_tokens),
+        cmocka_unit_test(algorithm_confusion_is_rejected), cmocka_unit_test(claims_are_validated),
         cmocka_unit_test(bad_options_fail_at_open),
     };
 
