@@ -93,7 +93,7 @@ static enum status find_publication(struct client *c, const struct listing *curr
 
     if (!exists)
         RETURN_IF_ERROR(records_read(&rs, c, prefix, 0, ret_error));
-    for (const struct record *r = rs.list; r < rs.list + rs.count; r++)
+    for (const struct record *r = rs.list; r && r < rs.list + rs.count; r++)
         exists |= r->action == ACTION_PUBLISH && r->rev && !r->undone_rev;
     *ret_exists = exists;
     return ST_OK;

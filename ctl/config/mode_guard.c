@@ -45,7 +45,7 @@ static mode_t stored_mode(struct mode_guard *g, struct slice key, bool is_dir)
 /* The mode of a signature follows from those of the other files, so the guard ignores it. */
 static bool source_has_private(const struct tree *t)
 {
-    for (const struct entry *e = t->list; e < t->list + t->count; e++)
+    for (const struct entry *e = t->list; e && e < t->list + t->count; e++)
         if (!signature_is_key(e->key) && (is_private(e->mode) || is_private(e->directory_mode)))
             return true;
     return false;
@@ -108,7 +108,7 @@ static bool has_digest(const struct buf *list, const uint8_t digest[DIGEST_SHA25
 
 static void list_removed_files(struct mode_guard *g, const struct summary *changes)
 {
-    for (const struct summary_line *line = changes->list; line < changes->list + changes->count; line++) {
+    for (const struct summary_line *line = changes->list; line && line < changes->list + changes->count; line++) {
         const Mvccpb__KeyValue *kv =
             S_ISREG(line->old_mode) && !S_ISREG(line->new_mode) ? key_set_find(&g->current->keys, line->key) : NULL;
         uint8_t digest[DIGEST_SHA256_BYTES];
@@ -151,7 +151,7 @@ static void add_if_opened(struct mode_guard *g, struct summary_line line)
 
 static void add_changed_modes(struct mode_guard *g, const struct summary *changes)
 {
-    for (const struct summary_line *line = changes->list; line < changes->list + changes->count; line++)
+    for (const struct summary_line *line = changes->list; line && line < changes->list + changes->count; line++)
         if ((line->old_mode & S_IFMT) == (line->new_mode & S_IFMT))
             add_if_opened(g, *line);
 }
@@ -187,7 +187,7 @@ static void add_replacements(struct mode_guard *g)
 
     if (store_has_only_private_files(g) && !source_has_private(t))
         replacing = t->prefix;
-    for (const struct entry *e = t->list; e < t->list + t->count; e++) {
+    for (const struct entry *e = t->list; e && e < t->list + t->count; e++) {
         if (is_private(directory_mode_of(e)) && !is_below(e->key, closed))
             closed = e->key;
         if (is_below(e->key, closed))

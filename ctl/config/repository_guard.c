@@ -28,7 +28,7 @@ static bool has_created_several(const struct listing *l, int64_t rev)
  */
 static bool is_publication(const struct records *rs, const struct listing *current, int64_t rev)
 {
-    for (const struct record *r = rs->list; r < rs->list + rs->count; r++) {
+    for (const struct record *r = rs->list; r && r < rs->list + rs->count; r++) {
         if (r->rev == rev)
             return r->action == ACTION_PUBLISH;
         if (r->undone_rev == rev)
@@ -79,7 +79,7 @@ enum status repository_guard_check(const struct source *s, struct client *c, con
     CLEANUP(records_fini) struct records rs = {0};
     struct slice last = {0};
 
-    for (const struct summary_line *line = changes->list; line < changes->list + changes->count; line++) {
+    for (const struct summary_line *line = changes->list; line && line < changes->list + changes->count; line++) {
         struct slice repository = line->new_mode ? slice_of(NULL, 0) : find_repository(tree->prefix, line->key);
 
         if (!repository.len || slice_equal(repository, last))

@@ -235,7 +235,7 @@ static void print_discarded(const struct revert_request *q, const struct undo *u
     CLEANUP(buf_fini) struct buf names = {0};
     size_t left_count = 0;
 
-    for (struct edit *e = q->edits->list; e < q->edits->list + q->edits->count; e++) {
+    for (struct edit *e = q->edits->list; e && e < q->edits->list + q->edits->count; e++) {
         e->is_left_out |= undo_leaves_out(u, e->key);
         left_count += e->is_left_out;
     }

@@ -396,7 +396,7 @@ static void warn_of_ambiguous_name(struct git_commit *c)
 /* Files that were created under umask 0, or on a Windows share, would let every user of a host change what its services load. */
 static void drop_write_for_others(struct tree *t)
 {
-    for (struct entry *e = t->list; e < t->list + t->count; e++) {
+    for (struct entry *e = t->list; e && e < t->list + t->count; e++) {
         if (e->kind != ENTRY_LINK)
             e->mode &= ~(mode_t)S_IWOTH;
         e->directory_mode &= ~(mode_t)S_IWOTH;

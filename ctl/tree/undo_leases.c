@@ -70,7 +70,7 @@ static enum status read_current_leases(struct lease_check *k, struct error *ret_
 
     if (!u->now->is_keys_only || u->now->is_raftd)
         return ST_OK;
-    for (const struct undo_file *f = u->list; f < u->list + u->count; f++)
+    for (const struct undo_file *f = u->list; f && f < u->list + u->count; f++)
         if (lease_in(u->before, f->key) && key_set_find(u->now, f->key))
             want_key(k, f->key);
     k->whole.rev = u->now->rev;
@@ -103,7 +103,7 @@ static enum status read_signatures(struct lease_check *k, struct error *ret_erro
     struct slice previous = {0}, directory = u->top;
     enum status st;
 
-    for (const struct undo_file *f = u->list; f < u->list + u->count; f++) {
+    for (const struct undo_file *f = u->list; f && f < u->list + u->count; f++) {
         size_t done_len = slice_common_prefix_len(previous, f->key);
         if (!has_new_lease(k, f))
             continue;
@@ -234,12 +234,12 @@ enum status undo_forget_expired(struct undo *u, struct client *c, struct error *
 
     key_set_init(&k.whole);
     key_set_init(&k.signatures);
-    for (const struct undo_file *f = u->list; f < u->list + u->count; f++)
+    for (const struct undo_file *f = u->list; f && f < u->list + u->count; f++)
         if (f->is_changed && !key_set_find(u->before, f->key) && !key_set_find(u->now, f->key))
             want_key(&k, f->key);
     k.whole.rev = u->rev;
     RETURN_IF_ERROR(read_wanted(&k, &k.whole, ret_error));
-    for (struct undo_file *f = u->list; f < u->list + u->count; f++)
+    for (struct undo_file *f = u->list; f && f < u->list + u->count; f++)
         if (lease_in(&k.whole, f->key))
             f->fate = FATE_ABSENT;
     drop_unchanged(u);
@@ -256,7 +256,7 @@ void undo_print_leases(const struct undo *u)
     CLEANUP(buf_fini) struct buf path = {0};
 
     fflush(stdout);
-    for (const struct undo_note *n = u->left; n < u->left + u->left_count; n++) {
+    for (const struct undo_note *n = u->left; n && n < u->left + u->left_count; n++) {
         buf_clear(&path);
         key_to_path(n->key, &path);
         fprintf(stderr, "note: %s %s, because %s\n", buf_text(&path), n->effect, n->reason);

@@ -39,7 +39,7 @@ static void list_ancestors(struct parents *p)
     struct ancestor_budget budget = {0};
     struct slice previous = slice_of_text("/");
 
-    for (const struct undo_file *f = u->list; f < u->list + u->count; f++) {
+    for (const struct undo_file *f = u->list; f && f < u->list + u->count; f++) {
         struct slice directory;
         size_t done_len;
 

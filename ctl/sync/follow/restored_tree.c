@@ -78,7 +78,7 @@ static bool has_same_file(const struct manifest *m, const struct manifest_entry 
 
 static bool has_unrenewed_difference(const struct restored_tree *t, const struct manifest *m, const struct manifest *other)
 {
-    for (const struct manifest_entry *e = m->entries; e < m->entries + m->count; e++)
+    for (const struct manifest_entry *e = m->entries; e && e < m->entries + m->count; e++)
         if (!S_ISDIR(e->mode) && !has_same_file(other, e) && !is_path_renewed(t, e->path))
             return true;
     return false;

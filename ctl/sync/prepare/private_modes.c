@@ -84,7 +84,7 @@ void private_modes_plan(struct mirror *m, struct manifest *plan)
 {
     CLEANUP(close_cleanup) int originals_fd = m->current.count ? open_originals(m, plan) : -1;
 
-    for (struct manifest_entry *e = plan->entries; e < plan->entries + plan->count; e++) {
+    for (struct manifest_entry *e = plan->entries; e && e < plan->entries + plan->count; e++) {
         e->denied = e->is_shared || S_ISLNK(e->mode) ? 0 : find_denied(m, e, originals_fd);
         if (e->denied)
             e->denied &= ~find_allowed_bits(&m->options, e->mode);
@@ -116,7 +116,7 @@ void private_modes_log(struct mirror *m, const struct manifest *plan)
 {
     unsigned private_count = 0, widened_count = 0;
 
-    for (const struct manifest_entry *e = plan->entries; e < plan->entries + plan->count; e++) {
+    for (const struct manifest_entry *e = plan->entries; e && e < plan->entries + plan->count; e++) {
         const struct manifest_entry *own = find_own(m, e);
         mode_t mode = e->mode & ~e->denied & ALLPERMS;
         if (begins_to_stay_private(own, e) && private_count++ < LINES_MAX)

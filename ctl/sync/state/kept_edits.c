@@ -295,7 +295,7 @@ void kept_edits_add_previous(struct mirror *m, const struct manifest *list)
 {
     struct edit_keeper k = {.mirror = m};
 
-    for (const struct manifest_entry *e = list->entries; e < list->entries + list->count; e++)
+    for (const struct manifest_entry *e = list->entries; e && e < list->entries + list->count; e++)
         if (!e->is_intact && e->found.mode && !S_ISDIR(e->found.mode))
             add_displaced(&k, MIRROR_PREVIOUS, list, e);
     kept_edits_end(&k);
@@ -306,7 +306,7 @@ void kept_edits_add_exchanged(struct mirror *m, bool is_discarded)
 {
     struct edit_keeper k = {.mirror = m};
 
-    for (const struct manifest_entry *e = m->current.entries; e < m->current.entries + m->current.count; e++) {
+    for (const struct manifest_entry *e = m->current.entries; e && e < m->current.entries + m->current.count; e++) {
         bool may_have_changed = e->is_hidden ? !e->identity.inode : is_discarded;
         if (may_have_changed && !S_ISDIR(e->mode))
             add_displaced(&k, MIRROR_BUILD, &m->next, e);

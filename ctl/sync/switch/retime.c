@@ -327,7 +327,7 @@ void retime_build(struct mirror *m)
     struct retime r;
 
     retime_begin(&r, m, &m->next);
-    for (const struct manifest_entry *e = m->next.entries; e < m->next.entries + m->next.count; e++) {
+    for (const struct manifest_entry *e = m->next.entries; e && e < m->next.entries + m->next.count; e++) {
         if (S_ISDIR(e->mode) || has_right_time(&r, e))
             continue;
         buf_clear(&stored);
@@ -357,7 +357,7 @@ void retime_for_check(struct mirror *m, struct manifest *plan)
 {
     struct retime r = {.mirror = m, .manifest = plan};
 
-    for (struct manifest_entry *e = plan->entries; e < plan->entries + plan->count; e++) {
+    for (struct manifest_entry *e = plan->entries; e && e < plan->entries + plan->count; e++) {
         const struct manifest_entry *old = manifest_find(&m->current, e->path);
         if (is_hidden_change(old, e))
             touch_built(&r, e, next_second_ns(old->identity.mtime_ns));
@@ -369,7 +369,7 @@ void retime_checked(struct mirror *m, struct manifest *plan)
 {
     struct retime r = {.mirror = m, .manifest = plan};
 
-    for (struct manifest_entry *e = plan->entries; e < plan->entries + plan->count; e++) {
+    for (struct manifest_entry *e = plan->entries; e && e < plan->entries + plan->count; e++) {
         const struct manifest_entry *old = manifest_find(&m->current, e->path);
         if (!S_ISDIR(e->mode) && !(old && memcmp(old->sha256, e->sha256, sizeof e->sha256) == 0))
             touch_built(&r, e, 0);
