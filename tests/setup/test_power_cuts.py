@@ -175,7 +175,8 @@ def test_a_failed_restore_does_not_let_init_found_an_empty_cluster(machines):
 def test_the_restore_of_an_earlier_release_is_finished_and_not_repeated(machines, tmp_path):
     program = shutil.copy(programs.peer("raftctl-211a34f"), tmp_path)
     install(machines, "a")
-    (a := machines["a"]).run(f"{BACK_UP}\n{LOSE_DATA}\necho ETCD_HEARTBEAT_INTERVAL=never >/etc/default/raftd")
+    (a := machines["a"]).run(f"mount --bind -o ro {programs.peer('raftd-211a34f')} /usr/local/bin/raftd")  # for a backup of its version
+    a.run(f"{BACK_UP}\n{LOSE_DATA}\numount /usr/local/bin/raftd\necho ETCD_HEARTBEAT_INTERVAL=never >/etc/default/raftd")
     assert "copied the data" in refusal(a, f"{program} init --from backup --bump-revision 5")
     a.run("rm /etc/default/raftd\nraftctl init --from backup --bump-revision 5\nraftctl put /app/limit 11")
     assert "imported earlier" in a.run("raftctl init --from backup --bump-revision 5") and stored(a, "/app/limit") == "11"

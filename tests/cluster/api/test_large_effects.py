@@ -6,6 +6,7 @@ import contextlib
 import hashlib
 import itertools
 import os
+import subprocess
 
 import cgroups
 import disks
@@ -335,7 +336,9 @@ def test_a_member_with_a_full_index_can_delete_all_keys(raftd, disk_path, name):
 def test_a_member_that_release_0_3_left_without_memory_starts(raftd, tmp_path, disk_path):
     tree = write_tree(tmp_path / "tree", 600)
     with cgroups.limited_cluster(programs.peer("raftd-d41f0b5"), 1, disk_path, 512 * MIB) as (node,):
-        assert "outcome is unknown" in raftctl.refusal(node, "publish", tree, "/app", "--command-timeout=20s")
+        words = raftctl.command(node, "publish", tree, "/app", "--command-timeout=20s")[1:]
+        done = subprocess.run([programs.peer("raftctl-e79a464"), *words], capture_output=True, text=True, check=False)
+        assert "outcome is unknown" in done.stderr
         wait_until("the kernel has killed the member", lambda: not node.is_running())
         node.program = raftd
         node.start()
