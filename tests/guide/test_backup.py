@@ -190,9 +190,9 @@ def test_a_repeated_restore_obeys_or_rejects_a_changed_option(machines):
 
 
 @pytest.mark.full
-def test_a_restore_ends_the_waves_of_release_0_5_0(machines):
+def test_a_restore_ends_the_waves_of_the_last_release(machines):
     a = set_up(machines)
-    shutil.copy(programs.peer("raftctl-f649e04"), a.directory / "home" / "released")
+    shutil.copy(programs.peer("raftctl-e79a464"), a.directory / "home" / "released")
     a.run("mkdir app\necho 1 >app/limit\nraftctl publish app /app\necho 2 >app/limit")
     a.run("raftctl sync /app /srv/app --reload 'cat /srv/app/limit >>loaded' 2>sync.log &")
     wait_for(a, "raftctl rollout /app | grep applied")
