@@ -58,7 +58,7 @@ def judge_way_back(p):
         return
     for host in p.users:
         has_stayed = p.is_rolled_back and p.has_any(p.disks[host], host) and host.is_reachable and p.waits_for_returns
-        if has_stayed and not p.is_forewarned(host) and not p.may_undo_return(host):
+        if has_stayed and not p.is_forewarned(host):
             yield f"Way back: {host} cannot return, but before the first switch publish said only {p.said_before_switch!r}"
 
 
