@@ -110,7 +110,8 @@ def test_a_backlog_crosses_the_line_to_a_site_once(machines, site):
     line.limit(1)
     before, written = line.traffic()[0], site.run(f"stat -c %y {DEFAULTS}")
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        rollout = pool.submit(publish, machines["a"], f"for n in $(seq {file_count}); do head -c {file_bytes} /dev/urandom >app/$n; done")
+        add_files = f"for n in $(seq {file_count}); do head -c {file_bytes} /dev/urandom >app/$n; done"
+        rollout = pool.submit(publish, machines["a"], f"echo 1 >app/limit\n{add_files}")
         wait_until("the transfer runs", lambda: line.traffic()[0] > before + file_bytes)
         site.run("raftctl endpoints")  # as the agent does every minute
         rollout.result()
