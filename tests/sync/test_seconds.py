@@ -26,7 +26,7 @@ class Host:
         file = home / "app/limit"
         self.path, self.target = ("/app/limit", file) if mode == "file" else ("/app", file.parent)
         file.parent.mkdir()
-        reload = f"test ! -e {file} || {{ echo $(stat -c %Y {file}) $(cat {file}) >>{self.journal}; ! grep bad {file}; }}"
+        reload = f"test ! -e {file} || {{ echo $(stat -c %Y {file}) $(cat {file}) >>{self.journal}; ! grep -q bad {file}; }}"
         self.options = [*MODES[mode], f"--reload={reload}"]
 
     def update(self, run=once):
