@@ -408,6 +408,6 @@ def test_it_works_with_etcd(start, tmp_path):
         host.wait_for({"marker/%empty": "value"})
         source = fill(tmp_path / "source", {"limit": "1"})
         (source / "link").symlink_to("limit")
-        raftctl.run(etcd, "publish", source, "/app")
+        raftctl.run(etcd, "publish", source, "/app", "--max-delete=100%")
         wait_states(etcd, {"host": "applied"})
         assert describe(host.dir) == describe(source)
