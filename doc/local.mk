@@ -14,6 +14,7 @@ EXTRA_DIST += doc/design/leases.md
 EXTRA_DIST += doc/design/limits.md
 EXTRA_DIST += doc/design/members.md
 EXTRA_DIST += doc/design/mount.md
+EXTRA_DIST += doc/design/races.md
 EXTRA_DIST += doc/design/raft.md
 EXTRA_DIST += doc/design/requests.md
 EXTRA_DIST += doc/design/rollouts.md

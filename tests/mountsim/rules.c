@@ -290,7 +290,7 @@ static bool is_offline_listing(const struct reading *r, int error, struct facts 
                             (int)floor_rev);
 }
 
-/* In an outage, a directory has the mode of the offline cache, even if the mount has shown a newer one (known-faults.md). */
+/* In an outage, a directory has the mode of the offline cache, even if the mount has shown a newer one (design/races.md). */
 static bool has_offline_mode(const struct reading *r, int error, struct facts answer)
 {
     const struct version *v;

@@ -131,7 +131,7 @@ def test_a_mount_transfers_each_file_once_and_keeps_its_lock(site, raftfs):
 
 @pytest.mark.full
 def test_a_router_that_queues_for_seconds(net, site, raftfs):
-    """With Linux's default congestion control. BBR can slow the upload to 10 kB/s here, which loses the lock (known-faults.md)."""
+    """With Linux's default congestion control. BBR can slow the upload to 10 kB/s here, which loses the lock (design/races.md)."""
     for host, other in itertools.permutations(net.hosts[:2]):
         host.ip_batch(f"route add {other.address} dev eth0 congctl cubic")
     site.host.limit(1, queue_ms=2000)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Reads a whole mount while its link stays broken, and knows which of those reads raftfs(8) and known-faults.md allow to fail."""
+"""Reads a whole mount while its link stays broken, and knows which of those reads raftfs(8) and design/races.md allow to fail."""
 
 import concurrent.futures
 import contextlib

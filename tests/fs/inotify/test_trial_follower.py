@@ -60,7 +60,7 @@ class Trial:
     def __init__(self, seed, node, channel, gateway, mount_on, prefix, tmp_path):
         self.rng, self.history = random.Random(seed), []
         self.node, self.channel, self.gateway, self.prefix, self.source = node, channel, gateway, prefix.encode(), tmp_path / "source"
-        self.changes = Changes(self.rng, fills_markers=not uses_etcd(seed))  # see %empty in known-faults.md
+        self.changes = Changes(self.rng, fills_markers=not uses_etcd(seed))  # see %empty in design/races.md
         self.here = mount_on(None, self.rng.choice(["inotify", "inotify", "inotify,default_permissions"]), source=gateway.url)
         self.there = mount_on(node).linearizable()
         self.followed = self.rng.choice([self.here.path, self.here.path, self.here.linearizable()])
