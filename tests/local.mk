@@ -345,7 +345,8 @@ tests_fuzz_fuzz_mount_SOURCES = tests/fuzz/fuzz_mount.c tests/fuzz/fuzz.h $(fuzz
 tests_fuzz_fuzz_mount_LDFLAGS = $(fuzz_ldflags) -Wl,--wrap=clock_monotonic_ns,--wrap=clock_wall_ns,--wrap=fuse_session_mount \
 	-Wl,--wrap=guard_abort,--wrap=guard_start,--wrap=guard_stop,--wrap=log_write,--wrap=loop_run,--wrap=loop_run_once \
 	-Wl,--wrap=notifier_await,--wrap=notifier_is_done,--wrap=notifier_queue,--wrap=notifier_start,--wrap=notifier_stop \
-	-Wl,--wrap=notifier_bypass,--wrap=notifier_deliver,--wrap=notifier_flush_attributes,--wrap=socket_connect_start
+	-Wl,--wrap=notifier_bypass,--wrap=notifier_deliver,--wrap=notifier_flush_attributes,--wrap=notifier_has_passed \
+	-Wl,--wrap=socket_connect_start
 tests_fuzz_fuzz_mount_LDADD = $(fsd_libs) $(raftd_libs)
 tests_fuzz_fuzz_options_SOURCES = tests/fuzz/fuzz_options.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_options_LDFLAGS = $(fuzz_ldflags)

@@ -100,6 +100,12 @@ bool __wrap_notifier_is_done(const struct notifier *n, uint64_t number)
     return number <= all.noticed;
 }
 
+bool __wrap_notifier_has_passed(const struct notifier *n, uint64_t number);
+bool __wrap_notifier_has_passed(const struct notifier *n, uint64_t number)
+{
+    return __wrap_notifier_is_done(n, number);
+}
+
 bool __wrap_notifier_bypass(struct notifier *n);
 bool __wrap_notifier_bypass(struct notifier *n)
 {
