@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The results that the simulator accepts although they break a rule. Each needs a cause, which goes into the trace, and has a ceiling on
- * its count. doc/testing.md lists both.
+ * its count. exceptions.c has the ceilings.
  */
 #ifndef TESTS_MOUNTSIM_EXCEPTIONS_H
 #define TESTS_MOUNTSIM_EXCEPTIONS_H
