@@ -40,7 +40,7 @@ EXTRA_DIST += etc/raftd.default
 
 include etc/completion/local.mk
 
-# Alert rules for Prometheus and a dashboard for Grafana (doc/guide/monitoring.md).
+# Alert rules for Prometheus and a dashboard for Grafana (doc/guide/production.md).
 monitoringdir = $(datadir)/raftfs
 dist_monitoring_DATA = etc/monitoring/alerts.yml etc/monitoring/dashboard.json
 

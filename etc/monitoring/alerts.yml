@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Prometheus alert rules for raftd and raftfs. They expect one job per cluster, with "raftd" in its name. See doc/guide/monitoring.md.
+# Prometheus alert rules for raftd and raftfs. They expect one job per cluster, with "raftd" in its name. See doc/guide/production.md.
 groups:
   - name: raftd
     rules:

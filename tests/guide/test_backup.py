@@ -32,7 +32,10 @@ def test_the_runbook_recovers_from_each_disaster(page, machines):
     admin.run("ssh a raftctl invite d 10.0.0.4 --replica | ssh d raftctl join\nssh a raftctl invite web --mount-only | raftctl join")
     machines["d"].run("raftctl sync /app /srv/app &")
     a.run("echo ETCD_BACKUP_INTERVAL=20s >>/etc/default/raftd")  # with the default, the first backup takes a minute to start
-    backup.run(machines, until="Full disk")
+    backup.run(machines, until="Restore from a backup")
+    # The page has the restore first. The test takes it after the smaller disasters, whose writes it must lose.
+    restore = [block for block in backup.remaining if "Full disk" not in block.headings]
+    backup.remaining = backup.remaining[len(restore) :]
     wait_for(a, "raftctl snapshot status $(ls /var/backups/raftd/raftd-*.backup | tail -n 1)")
 
     a.run("etcdctl put /old/key 1")
@@ -49,18 +52,20 @@ def test_the_runbook_recovers_from_each_disaster(page, machines):
     a.run("echo 11 >/mnt/raftfs/app/limit")
     b.run(DESTROY)
     c.run(DESTROY)
-    backup.run(machines, until="Restore from a backup")
+    a.run("raftctl status  # fails")
+    backup.run(machines, until="Restore a cluster that was set up by hand")
     assert (voters(a), stored(a, "/app/limit")) == (["a"], "11")
     a.run("raftctl put /app/limit 12")
     wait_until_all_have(machines, 12)
 
+    backup.remaining = restore + backup.remaining
     backup.run(machines, until="Bring the other machines back")
     assert (voters(a), stored(a, "/recovered")) == (["a"], "")
     wait_for(a, "raftctl rollout /app | grep 'keeps its files'")
     machines["d"].run("grep -x 12 /srv/app/limit")
     a.run("raftctl leases revoke keep-host-files")
     wait_until_all_have(machines, 10)
-    backup.run(machines, until="Restore a cluster that was set up by hand")
+    backup.run(machines, until="Full disk")
     assert voters(a) == ["a", "b", "c"]
     a.run("raftctl put /app/limit 13")
     wait_until_all_have(machines, 13)

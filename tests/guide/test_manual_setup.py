@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """doc/guide/manual-setup.md: each procedure does what it promises. The cluster then takes the rolling upgrade of upgrading.md."""
 
+import re
+
+import pages
 import programs
 import pytest
-from walkthrough import repeat, stored, succeeds, voters, wait_for
+from walkthrough import refusal, repeat, stored, succeeds, voters, wait_for
 
 PAGE = "manual-setup.md"
 PREVIOUS_RELEASE = "raftd-e79a464"
@@ -22,6 +25,10 @@ def check_mounts_renewal_and_revocation(manual, machines):
     machines["b"].run("flock /mnt/raftfs/app/lock sh -c 'echo 11 >/mnt/raftfs/app/limit'")
     assert stored(admin, "/app/limit") == "11"
 
+    as_web = 'etcdctl --user "web:$(cat web.password)"'
+    admin.run(f"fusermount3 -u ~/app\n{as_web} get /app/limit")
+    assert "permission denied" in refusal(admin, f"{as_web} put /app/limit 0")
+
     install_certificate(machines["a"])
     wait_for(admin, f"{SERVED_CERTIFICATE} | cmp - a.pem")
 
@@ -30,6 +37,16 @@ def check_mounts_renewal_and_revocation(manual, machines):
     for member in 1, 2, 3:
         wait_for(admin, "! " + PROBE.format(user="web", member=member))
         admin.run(PROBE.format(user="root", member=member))
+
+
+def replace_c(machines):
+    """The page replaces a member by its blocks for a removal and for a join, which name d."""
+    machines["c"].run("systemctl stop raftd")
+    for heading in "Remove a member", "Join the cluster":
+        for block in pages.read_blocks(pages.find(PAGE)):
+            if block.headings[-1] == heading:
+                code = re.sub(r"(?<= )d\b", "c", block.code.replace("10.0.0.4", "10.0.0.3"))
+                machines["c" if block.machines == ["d"] else "admin"].run(code)
 
 
 def check_member_changes(manual, machines):
@@ -41,6 +58,7 @@ def check_member_changes(manual, machines):
     assert voters(machines["admin"]) == ["a", "b", "c", "d"]
 
     manual.run(machines, until="Move a member")
+    replace_c(machines)
     assert voters(machines["admin"]) == ["a", "b", "c"]
 
     manual.run(machines, until="Restart at the new address")

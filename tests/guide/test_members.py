@@ -48,14 +48,18 @@ def test_machines_are_added_removed_and_replaced(page, machines):
     members, admin, a, d = page("members.md"), machines["admin"], machines["a"], machines["d"]
     init_cluster(machines)
     install(machines, "d")
+    members.run(machines, until="Add a member")
+    assert voters(a) == ["a", "b", "c"]
     members.run(machines, until="Remove a member")
     assert voters(a) == ["a", "b", "c", "d"]
 
-    members.run(machines, until="Add a replica")
+    members.run(machines, until="Add a machine that only mounts")
     assert voters(a) == ["a", "b", "c"]
     wait_for(machines["c"], "grep -x 10 /mnt/raftfs/app/limit")
 
-    members.run(machines)
+    members.run(machines, until="Everyday commands")
+    output = members.run(machines)
+    assert "HISTORY" in output and "is the leader" in output and output.endswith("\n20")
     d.run("echo 11 >/mnt/raftfs/app/limit\necho 1 >/mnt/raftfs/secret")
     assert (voters(a), stored(a, "/app/limit")) == (["a", "b", "c"], "11")
     assert admin.run("raftctl get /app/limit").strip() == "11"
