@@ -40,7 +40,6 @@ EXTRA_DIST += doc/guide/backup.md
 EXTRA_DIST += doc/guide/ci.md
 EXTRA_DIST += doc/guide/concepts.md
 EXTRA_DIST += doc/guide/distributing.md
-EXTRA_DIST += doc/guide/first-rollout.md
 EXTRA_DIST += doc/guide/getting-back.md
 EXTRA_DIST += doc/guide/install.md
 EXTRA_DIST += doc/guide/leases-and-locks.md

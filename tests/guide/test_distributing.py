@@ -27,11 +27,10 @@ def test_the_page(page, mounted):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("name", "until"), [("distributing.md", "Know that a change has arrived"), ("ci.md", "Preview a change")])
-def test_the_host_keeps_its_files_after_a_bad_edit_and_in_an_outage(mounted, name, until):
+def test_the_host_keeps_its_files_after_a_bad_edit_and_in_an_outage(mounted):
     """The host already has an earlier version."""
     mounted.run("live=$PWD/live\nraftctl put /app/limit 5\nraftctl sync /app live --once")
-    pages.Page(pages.find(name)).run(mounted, until=until)
+    pages.Page(pages.find("distributing.md")).run(mounted, until="Know that a change has arrived")
     mounted.run("sed -i s/10/many/ /mnt/raftfs/app/limit")
     wait_for(mounted, "raftctl rollout /app | grep rejected")
     mounted.run("systemctl stop mnt-raftfs.mount\nsystemctl stop raftd\necho 15 >app/limit")

@@ -81,16 +81,17 @@ def test_the_page(servers):
         assert "warning" not in guide.run(shells, until="Roll out an edit")
         wait_served(servers, "")
         assert "server_name _" in c.run("cat /etc/.nginx.sync-*/original/sites-available/default")
-        assert "applied on 3 hosts" in guide.run(shells, until="Make a mistake")
+        assert "applied on 3 hosts" in guide.run(shells, until="Undo a change")
         wait_served(servers, "1")
         assert [machine.run(GET_BLOG) for machine in servers] == ["blog"] * 3
 
-        assert 'unknown directive "add_heder"' in shells["a"].run(guide.remaining.pop(0).code)
+        shells["a"].run("sed -i 's/add_header X-Release 1/add_heder X-Release 2/' sites-available/default")
+        assert 'unknown directive "add_heder"' in shells["a"].run(f"{PUBLISH}  # fails")
         assert [machine.run(NGINX_PID) for machine in servers] == masters
         for machine in servers:
             machine.run("systemctl restart nginx")
         wait_served(servers, "1")
-        guide.run(shells, until="Undo a change")
+        shells["a"].run(f"sed -i s/add_heder/add_header/ sites-available/default\n{PUBLISH}")
         wait_served(servers, "2")
         assert "X-Release 2" in guide.run(shells, until="Replace a server")
         wait_served(servers, "1")

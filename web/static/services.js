@@ -80,7 +80,7 @@ function listView(catalog, report) {
   const services = catalog.services().sort(worstFirst);
   const columns = ["Directory", "Health", "Hosts", "Version", "Last rollout"];
   const keys = services.map((service) => service.directory);
-  const guide = h("a", { href: helpLink("first-rollout") }, "Your first rollout");
+  const guide = h("a", { href: helpLink("distributing") }, "Your first rollout");
   const nothing = empty("No services", "Each directory that you publish, or that a host syncs, appears here. See ", guide, ".");
   const isPartial = catalog.isPartial || report.omitted_directories || report.problems?.some(({ code }) => code === "hosts_unknown");
   return [
