@@ -63,10 +63,20 @@ void rename_on_tree_moved(struct op *op, enum status st, struct slice answer);
 /* If all keys fit into one; else EXDEV, and mv(1) copies. */
 void rename_in_transaction(struct op *op);
 
+/* The inodes at or below the two names of a rename, held. They take a pass over all inodes to find, and are valid until the op waits. */
+struct renamed_inodes {
+    struct ino_table *table;
+    struct ino **list;
+    size_t count, cap;
+};
+
+void renamed_inodes_init(struct renamed_inodes *r, struct op *op);
+void renamed_inodes_fini(struct renamed_inodes *r);
+
 /* Ends the op after revision op->rev has moved the tree. */
 void rename_finish_tree(struct op *op);
 /* It was moved by revision op->rev. */
-void rename_moved(struct op *op);
+void rename_moved(struct op *op, struct renamed_inodes *r);
 /* Before that: this key will be put over another one, and keeps its creating revision. */
 void rename_note_created(struct op *op, struct slice key, int64_t create_rev);
 /* Detaches the moved inodes and handles, as the events of another client's move would. For a rename that fails after rename_moved(). */

@@ -66,8 +66,6 @@ static bool is_suspect_directory(const struct op *op, const struct ino *dir)
 
 static bool is_suspect_inode(const struct op *op, const struct ino *i)
 {
-    if (!i->linked || !view_is_writable(i->view))
-        return false;
     if (!has_moved(op, ino_key(i)))
         return false;
     if (i->kind == INO_FILE)
@@ -75,17 +73,16 @@ static bool is_suspect_inode(const struct op *op, const struct ino *i)
     return is_suspect_directory(op, i);
 }
 
-static void find_suspects(struct op *op)
+static void find_suspects(struct op *op, const struct renamed_inodes *r)
 {
-    struct ino *i, *next;
     struct file *f, *after;
 
     HASH_ITER (by_key, op->fs->table.files.named, f, after)
         if (!TAILQ_EMPTY(&f->handles) && has_moved(op, file_key(f)))
             add_suspect(op, INO_FILE, file_key(f));
-    HASH_ITER (by_id, op->fs->table.ids, i, next)
-        if (is_suspect_inode(op, i))
-            add_suspect(op, i->kind, ino_key(i));
+    for (size_t n = 0; n < r->count; n++)
+        if (is_suspect_inode(op, r->list[n]))
+            add_suspect(op, r->list[n]->kind, ino_key(r->list[n]));
 }
 
 static void check_directory(struct op *op, struct slice prefix, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *stamp)
@@ -117,14 +114,23 @@ static void on_read(struct op *op, enum status st, struct slice response)
     check_next(op);
 }
 
+static void finish(struct op *op, struct renamed_inodes *r)
+{
+    rename_moved(op, r);
+    renamed_inodes_fini(r);
+    op_drop_turns(op); /* calls in the directory need not wait for the offline cache */
+    rename_succeed(op);
+}
+
 static void check_next(struct op *op)
 {
     struct reader suspects = reader_of(buf_slice(&rename_of(op)->unchecked));
 
     if (!reader_left(&suspects)) {
-        rename_moved(op);
-        op_drop_turns(op); /* calls in the directory need not wait for the offline cache */
-        rename_succeed(op);
+        struct renamed_inodes inodes;
+
+        renamed_inodes_init(&inodes, op);
+        finish(op, &inodes);
         return;
     }
     buf_clear(&op->request);
@@ -144,6 +150,14 @@ static void check_next(struct op *op)
 
 void rename_finish_tree(struct op *op)
 {
-    find_suspects(op);
+    struct renamed_inodes inodes;
+
+    renamed_inodes_init(&inodes, op);
+    find_suspects(op, &inodes);
+    if (!buf_len(&rename_of(op)->unchecked)) {
+        finish(op, &inodes);
+        return;
+    }
+    renamed_inodes_fini(&inodes);
     check_next(op);
 }

@@ -59,33 +59,43 @@ static int64_t create_rev_of(const struct op *op, struct slice key)
 
 /* ---- moving inodes ---- */
 
-/* Detaches the inodes of other views, because the kernel moves the dentries of only one view. */
-static void detach_other_views(struct fs *fs, const struct view *view, struct slice name)
+void renamed_inodes_init(struct renamed_inodes *r, struct op *op)
 {
-    struct ino *i, *next, **held = NULL;
-    size_t count = 0, cap = 0;
+    struct slice from = buf_slice(&op->key), to = buf_slice(&rename_of(op)->to);
+    struct ino *i, *next;
 
-    HASH_ITER (by_id, fs->table.ids, i, next) {
-        if (i->view == view || !moves_with(i, name))
+    *r = (struct renamed_inodes){.table = &op->fs->table};
+    HASH_ITER (by_id, r->table->ids, i, next) {
+        if (!moves_with(i, from) && !moves_with(i, to))
             continue;
-        held = mem_grow(held, &cap, count + 1, sizeof *held);
-        held[count++] = i;
+        r->list = mem_grow(r->list, &r->cap, r->count + 1, sizeof(struct ino *));
+        r->list[r->count++] = i;
         ino_hold(i);
     }
-    for (size_t n = 0; n < count; n++) {
-        state_moved_elsewhere(fs, held[n]);
-        ino_release(&fs->table, held[n]);
-    }
-    free(held);
 }
 
-static void move_keys(struct fs *fs, const struct view *view, struct slice from, struct slice to)
+void renamed_inodes_fini(struct renamed_inodes *r)
+{
+    for (size_t n = 0; n < r->count; n++)
+        ino_release(r->table, r->list[n]);
+    free(r->list);
+}
+
+/* Detaches the inodes of other views, because the kernel moves the dentries of only one view. */
+static void detach_other_views(struct fs *fs, const struct renamed_inodes *r, const struct view *view, struct slice name)
+{
+    for (size_t n = 0; n < r->count; n++)
+        if (r->list[n]->view != view && moves_with(r->list[n], name))
+            state_moved_elsewhere(fs, r->list[n]);
+}
+
+static void move_keys(struct fs *fs, const struct renamed_inodes *r, const struct view *view, struct slice from, struct slice to)
 {
     CLEANUP(buf_fini) struct buf key = {0};
-    struct ino *i, *next;
     struct file *f, *after;
 
-    HASH_ITER (by_id, fs->table.ids, i, next) {
+    for (size_t n = 0; n < r->count; n++) {
+        struct ino *i = r->list[n];
         if (i->view != view || !moves_with(i, from))
             continue;
         replace_prefix(ino_key(i), from, to, &key);
@@ -99,39 +109,33 @@ static void move_keys(struct fs *fs, const struct view *view, struct slice from,
     }
 }
 
-/* Leaves page cache readers on their old inode and gives the name a new one. Must run before the move. */
-static void retire_readers(struct fs *fs, struct slice name)
+/* Leaves page cache readers on their old inode, and gives the name a new one, which replaces it in the list. Must run before the move. */
+static void retire_readers(struct fs *fs, struct renamed_inodes *r, struct slice name)
 {
-    struct ino *i, *next;
-
-    HASH_ITER (by_id, fs->table.ids, i, next)
-        if (i->cached_readers && moves_with(i, name))
-            state_retire_readers(fs, i);
-}
-
-static struct ino *find_ino(const struct fs *fs, struct slice name)
-{
-    struct ino *i, *next;
-
-    HASH_ITER (by_id, fs->table.ids, i, next)
-        if (moves_with(i, name))
-            return i;
-    return NULL;
+    for (size_t n = 0; n < r->count; n++) {
+        struct ino *i = r->list[n];
+        if (!i->cached_readers || !moves_with(i, name))
+            continue;
+        state_retire_readers(fs, i);
+        r->list[n] = i->heir;
+        ino_hold(i->heir);
+        ino_release(&fs->table, i);
+    }
 }
 
 /* Removes what the rename replaces: an empty directory, and entries whose deletion the watch has not reported yet. */
-static void remove_target(struct fs *fs, struct slice name)
+static void remove_target(struct fs *fs, const struct renamed_inodes *r, struct slice name)
 {
     struct file *f, *after;
-    struct ino *i;
 
-    while ((i = find_ino(fs, name))) {
-        ino_hold(i);
+    for (size_t n = 0; n < r->count; n++) {
+        const struct ino *i = r->list[n];
+        if (!moves_with(i, name))
+            continue;
         if (i->kind == INO_FILE)
             state_removed(fs, ino_key(i));
         else
             state_directory_removed(fs, ino_key(i));
-        ino_release(&fs->table, i);
     }
     HASH_ITER (by_key, fs->table.files.named, f, after)
         if (is_at(file_key(f), name))
@@ -180,16 +184,15 @@ static void refresh_ino(struct op *op, struct ino *i)
     state_content_changed(fs, ino_key(i));
 }
 
-static void refresh(struct op *op, struct slice name)
+static void refresh(struct op *op, const struct renamed_inodes *r, struct slice name)
 {
     struct fs *fs = op->fs;
-    struct ino *i, *next;
     struct file *f, *after;
     struct fh *fh;
 
-    HASH_ITER (by_id, fs->table.ids, i, next)
-        if (i->view == op->parent->view && moves_with(i, name))
-            refresh_ino(op, i);
+    for (size_t n = 0; n < r->count; n++)
+        if (r->list[n]->view == op->parent->view && moves_with(r->list[n], name))
+            refresh_ino(op, r->list[n]);
     HASH_ITER (by_key, fs->table.files.named, f, after) {
         if (!is_at(file_key(f), name))
             continue;
@@ -201,7 +204,7 @@ static void refresh(struct op *op, struct slice name)
     }
 }
 
-void rename_moved(struct op *op)
+void rename_moved(struct op *op, struct renamed_inodes *r)
 {
     struct fs *fs = op->fs;
     struct rename *m = rename_of(op);
@@ -212,28 +215,30 @@ void rename_moved(struct op *op)
     op_name_changed(op, buf_slice(&m->to_end), op->rev);
     if (fs->teller.loses_invalidations) /* a directory that returns to an earlier name would get its absent names of then back */
         absent_names_clear(&fs->table.absent);
-    retire_readers(fs, from);
-    detach_other_views(fs, view, from);
+    retire_readers(fs, r, from);
+    detach_other_views(fs, r, view, from);
     if (rename_exchanges(op)) {
-        detach_other_views(fs, view, to);
-        retire_readers(fs, to);
-        move_keys(fs, view, from, temporary);
-        move_keys(fs, view, to, from);
-        move_keys(fs, view, temporary, to);
-        refresh(op, from);
+        detach_other_views(fs, r, view, to);
+        retire_readers(fs, r, to);
+        move_keys(fs, r, view, from, temporary);
+        move_keys(fs, r, view, to, from);
+        move_keys(fs, r, view, temporary, to);
+        refresh(op, r, from);
     } else {
-        remove_target(fs, to);
-        move_keys(fs, view, from, to);
+        remove_target(fs, r, to);
+        move_keys(fs, r, view, from, to);
     }
-    refresh(op, to);
+    refresh(op, r, to);
 }
 
 void rename_forget_moved(struct op *op)
 {
     struct slice names[] = {buf_slice(&op->key), buf_slice(&rename_of(op)->to)};
+    CLEANUP(renamed_inodes_fini) struct renamed_inodes inodes = {0};
 
+    renamed_inodes_init(&inodes, op);
     for (size_t n = 0; n < sizeof names / sizeof *names; n++) {
-        remove_target(op->fs, names[n]);
+        remove_target(op->fs, &inodes, names[n]);
         state_name_changed(op->fs, names[n]);
     }
 }
