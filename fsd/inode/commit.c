@@ -2,6 +2,8 @@
 /* The commit policy. */
 #include "fsd/inode/commit.h"
 
+#include <sys/param.h>
+
 #include "common/codec.h"
 
 uint64_t commit_write_end(uint64_t offset, size_t size, size_t piece_bytes)
@@ -38,6 +40,26 @@ bool commit_is_due(enum commit_mode mode, enum commit_moment at, const struct fh
         return fh->wrote || (promised && !fh->failed);
     }
     return true;
+}
+
+static bool is_large_hole(uint64_t from, uint64_t to)
+{
+    return to > from && to > RECORD_BYTES_MAX;
+}
+
+bool commit_has_large_hole(const struct commit_change *change, uint64_t base_bytes, struct slice writes)
+{
+    struct reader r = reader_of(writes);
+    uint64_t size = change->replace ? 0 : base_bytes;
+
+    while (reader_left(&r)) {
+        struct held_write w = held_write_read(&r);
+        uint64_t off = w.offset == OFFSET_END ? size : w.offset;
+        if (is_large_hole(size, off))
+            return true;
+        size = MAX(size, off + w.data.len);
+    }
+    return change->resize && is_large_hole(size, change->size);
 }
 
 bool commit_new_value(const struct commit_change *change, struct slice base, struct slice writes, struct buf *ret_value)

@@ -36,6 +36,11 @@ struct commit_change {
     bool is_last; /* no later commit can send the writes again: their handle or their lock ends */
 };
 
+/*
+ * Returns whether the change would extend a value of base_bytes with zeros beyond the largest value that raftd can store. Such a call
+ * takes no effort, so the mount must not build and send its value.
+ */
+bool commit_has_large_hole(const struct commit_change *change, uint64_t base_bytes, struct slice writes);
 /* What the value becomes. writes: as file_hold keeps them. False: longer than VALUE_BYTES_MAX; *ret_value is then undefined. */
 bool commit_new_value(const struct commit_change *change, struct slice base, struct slice writes, struct buf *ret_value);
 

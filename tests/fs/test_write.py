@@ -10,6 +10,7 @@ import stat
 
 import pytest
 import tiers
+from call_counts import counting
 from conftest import WAIT_SECONDS, read, sh, wait_until, write
 from rust_tools import DD, is_rust_tool
 
@@ -271,6 +272,25 @@ def test_an_empty_file_stays_when_what_was_to_replace_it_is_too_large(keys, moun
     keys.put(b"g", b"")
     os.close(fd)
     assert keys.all() == {b"f": b"", b"g": b""}
+
+
+@pytest.mark.parametrize("command", ["truncate -s 60M $f", "echo x | dd of=$f bs=1M seek=60 conv=notrunc", "cp $sparse $f"])
+def test_a_hole_that_no_store_takes_is_refused_without_an_upload(keys, mount, tmp_path, command):
+    sh("head -c 4096 /dev/urandom >sparse; truncate -s 60M sparse", cwd=tmp_path)
+    write(mount.at("old"), b"content")
+    with counting(mount) as cost:
+        for name in ("old", "new"):
+            assert "File too large" in sh(f"f={name} sparse={tmp_path}/sparse; {command}", cwd=mount.path, check=False).stderr
+    assert cost["store_sent_bytes"] < 10_000
+    assert "size limit" in mount.last_error()["cause"]
+    assert keys.all() == {b"old": b"content"}
+
+
+def test_a_removed_file_takes_a_large_hole(mount):
+    with open(mount.at("f"), "w+b", buffering=0) as file:
+        os.unlink(mount.at("f"))
+        file.truncate(16 << 20)
+        assert os.pread(file.fileno(), 2, (16 << 20) - 1) == b"\0"
 
 
 def test_as_large_as_can_be(keys, mount):
