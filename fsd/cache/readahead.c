@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/cache/readahead.h"
 
+#include <sys/param.h>
+
 #include "common/cleanup.h"
 #include "fsd/cache/listed_inodes.h"
 #include "fsd/cache/state.h"
 
+#define CREDIT_PER_OPEN 2u
 #define SCAN_MAX 1024u /* names after the file that are searched for uncached ones */
 
 /* Returns the loaded listing of the file's directory, or NULL. */
-static struct listing *listing_of(struct fs *fs, struct slice key, struct ino **ret_dir)
+static struct listing *listing_of(struct fs *fs, const struct view *view, struct slice key, struct ino **ret_dir)
 {
-    struct ino *dir = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, ns_parent(key, buf_slice(&fs->root)));
+    struct ino *dir = ino_find(&fs->table, view, INO_DIR, ns_parent(key, buf_slice(&fs->root)));
     struct listing *l = dir ? listing_cache_find(&fs->table.kept, dir) : NULL;
 
     *ret_dir = dir;
@@ -25,28 +28,50 @@ static bool is_wanted(struct fs *fs, const struct listing *l, const struct child
         return false;
     if (l->has_sizes && c->size > READAHEAD_FILE_BYTES)
         return false;
-    i = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key);
+    i = ino_find(&fs->table, l->dir->view, INO_FILE, key);
+    if (l->dir->view->rev && !ino_is_in_kernel(i))
+        return false;
     return !i || !i->value;
 }
 
-void readahead_request(struct op *op, struct slice key)
+static bool is_possible(const struct op *op, const struct view *view)
+{
+    if (op->fs->store->is_limited) /* one denied key would fail the request */
+        return false;
+    return (view == VIEW_PLAIN || view->rev) && op_reads_locally(op, view);
+}
+
+void readahead_note_open(struct op *op)
+{
+    struct readahead_credit *credit = &op->fs->cache->ahead.credit;
+
+    if (!op->ino->is_prefetched)
+        return;
+    op->ino->is_prefetched = false;
+    if (credit->pid != op_pid(op))
+        *credit = (struct readahead_credit){.pid = op_pid(op)};
+    credit->files = MIN(credit->files + CREDIT_PER_OPEN, READAHEAD_FILES_MAX);
+}
+
+void readahead_request(struct op *op, const struct view *view, struct slice key)
 {
     struct fs *fs = op->fs;
+    struct readahead_credit none = {0}, *credit = fs->cache->ahead.credit.pid == op_pid(op) ? &fs->cache->ahead.credit : &none;
     struct ino *dir;
-    struct listing *l = fs->store->is_limited ? NULL : listing_of(fs, key, &dir); /* one denied key would fail the request */
+    struct listing *l = is_possible(op, view) ? listing_of(fs, view, key, &dir) : NULL;
     const struct child *c = l ? listing_find(l, slice_behind(key, ino_key(dir).len)) : NULL;
-    struct range_args a = {.serializable = true};
+    struct range_args a = {.rev = view->rev, .serializable = true};
     CLEANUP(buf_fini) struct buf next = {0};
     size_t at, scanned = 0;
     bool is_link;
-    unsigned count;
+    unsigned count, requested = 0;
 
     if (!c)
         return;
     at = (size_t)(c - l->children);
     is_link = S_ISLNK(listed_type(fs, dir, l, c));
-    count = is_link ? READAHEAD_FILES_MAX : l->readahead_count;
-    for (unsigned requested = 0; requested < count && scanned < SCAN_MAX && scanned + 1 < l->count; scanned++) {
+    count = is_link ? READAHEAD_FILES_MAX : MAX(l->readahead_count, credit->files);
+    for (; requested < count && scanned < SCAN_MAX && scanned + 1 < l->count; scanned++) {
         c = &l->children[++at % l->count];
         listed_key(dir, l, c, &next);
         a.key = buf_slice(&next);
@@ -55,6 +80,7 @@ void readahead_request(struct op *op, struct slice key)
         txn_range(&op->request, TXN_THEN, &a);
         requested++;
     }
+    credit->files -= MIN(credit->files, requested);
     l->readahead_count = l->readahead_count * 2 + 1 < READAHEAD_FILES_MAX ? l->readahead_count * 2 + 1 : READAHEAD_FILES_MAX;
 }
 
@@ -74,14 +100,14 @@ void readahead_release(struct fs *fs)
 }
 
 /* A changed file is left to the watch, which also reports whether it has become a link. */
-static bool has_changed(struct fs *fs, const Mvccpb__KeyValue *kv)
+static bool has_changed(struct fs *fs, const struct view *view, const Mvccpb__KeyValue *kv)
 {
-    const struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, slice_of(kv->key.data, kv->key.len));
+    const struct ino *i = ino_find(&fs->table, view, INO_FILE, slice_of(kv->key.data, kv->key.len));
 
     return i && i->mod_rev && i->mod_rev != kv->mod_revision;
 }
 
-void readahead_apply(struct op *op, struct slice key, const Etcdserverpb__TxnResponse *r, size_t first)
+void readahead_apply(struct op *op, const struct view *view, struct slice key, const Etcdserverpb__TxnResponse *r, size_t first)
 {
     struct fs *fs = op->fs;
     struct ino *dir;
@@ -90,14 +116,21 @@ void readahead_apply(struct op *op, struct slice key, const Etcdserverpb__TxnRes
 
     for (size_t n = first; n < r->n_responses; n++) {
         const Mvccpb__KeyValue *kv = txn_kv(r, n);
-        if (!kv || has_changed(fs, kv))
+        struct ino *i;
+        if (!kv || has_changed(fs, view, kv))
             continue;
-        readahead_hold(fs, listed_take(fs, VIEW_PLAIN, kv, slice_of(kv->key.data, kv->key.len), true, op->rev));
+        i = listed_take(fs, view, kv, slice_of(kv->key.data, kv->key.len), true, op->rev);
+        i->is_prefetched = true;
+        if (view->rev) /* only the kernel keeps the inode, so that it goes when the revision is compacted */
+            ino_release(&fs->table, i);
+        else
+            readahead_hold(fs, i);
         bytes += kv->value.len;
     }
     if (bytes <= READAHEAD_RESPONSE_BYTES)
         return;
-    l = listing_of(fs, key, &dir);
+    fs->cache->ahead.credit.files = 0;
+    l = listing_of(fs, view, key, &dir);
     if (l)
         l->readahead_count /= 4;
 }

@@ -20,6 +20,10 @@ struct cache_state {
     struct {
         struct ino *held[READAHEAD_HELD]; /* or NULL */
         unsigned next;
+        struct readahead_credit {
+            int32_t pid;
+            unsigned files;
+        } credit;
     } ahead; /* readahead.h */
 };
 

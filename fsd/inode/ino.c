@@ -18,6 +18,7 @@
 struct past_view {
     struct view view; /* first: an inode points to it */
     size_t inodes;
+    struct revision_checks checks;
     UT_hash_handle hh;
 };
 
@@ -26,11 +27,30 @@ static struct past_view *past_of(const struct view *v)
     return v->rev ? (struct past_view *)(uintptr_t)v : NULL;
 }
 
-const struct view *ino_view_at(struct ino_table *t, int64_t rev)
+static struct past_view *find_past(struct ino_table *t, int64_t rev)
 {
     struct past_view *p;
 
     HASH_FIND(hh, t->past, &rev, sizeof rev, p);
+    return p;
+}
+
+struct ino *ino_find_past_directory(struct ino_table *t, int64_t rev, struct slice key)
+{
+    const struct past_view *p = find_past(t, rev);
+
+    return p ? ino_find(t, &p->view, INO_DIR, key) : NULL;
+}
+
+struct revision_checks *ino_revision_checks(const struct ino *i)
+{
+    return &past_of(i->view)->checks;
+}
+
+const struct view *ino_view_at(struct ino_table *t, int64_t rev)
+{
+    struct past_view *p = find_past(t, rev);
+
     if (!p) {
         p = mem_zero(sizeof *p);
         p->view = (struct view){.shows_tree = true, .rev = rev};

@@ -119,6 +119,7 @@ struct ino {
     uint32_t open_dirs;       /* a directory: the number of its handles */
     uint32_t listing_readers; /* those of them that read through the kernel's cache */
     bool was_listed;          /* a directory: it has had a handle, so a program may have a copy of its names */
+    bool is_prefetched;       /* a file: its value was read ahead, and it has not been opened since (fsd/cache/readahead.h) */
     bool looked_up;           /* somebody has looked a name in it up, since it was last read */
     struct read_reuse read_reuse; /* below .linearizable/ */
     uint64_t notice;          /* the last one about it: until it is delivered, the kernel may believe an older size */
@@ -217,6 +218,10 @@ void ino_copy_revision(struct ino_table *t, struct ino *i, const struct ino *fro
 
 /* The tree as of a revision. It is there for as long as inodes of it are: the caller is to make one. */
 const struct view *ino_view_at(struct ino_table *t, int64_t rev);
+/* Returns the directory with this prefix below .revisions/rev, or NULL if it has no inode. */
+struct ino *ino_find_past_directory(struct ino_table *t, int64_t rev, struct slice key);
+/* Returns the state that all inodes of i's revision share. i must be below .revisions/N. */
+struct revision_checks *ino_revision_checks(const struct ino *i);
 
 void ino_hold(struct ino *i);
 void ino_release(struct ino_table *t, struct ino *i);

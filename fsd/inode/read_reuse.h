@@ -82,4 +82,24 @@ static inline bool read_reuse_was_unchecked(struct read_reuse *r, int32_t pid)
     return true;
 }
 
+/*
+ * Each path walk through .revisions/N reads the store, because N may have been compacted. A process that has made READ_REUSE_STREAK of
+ * these reads in a row is assumed to be scanning the revision, and reuses each further one for READ_REUSE_NS from its response.
+ */
+struct revision_checks {
+    struct reusable_read last;
+    unsigned streak;
+};
+
+static inline void revision_checks_record(struct revision_checks *c, int32_t pid, int64_t now_ns)
+{
+    c->streak = c->last.pid == pid ? c->streak + 1 : 1;
+    c->last = (struct reusable_read){now_ns, pid};
+}
+
+static inline bool revision_checks_are_reusable(const struct revision_checks *c, int32_t pid, int64_t now_ns)
+{
+    return c->streak >= READ_REUSE_STREAK && is_reusable_by(&c->last, pid, now_ns);
+}
+
 #endif

@@ -16,6 +16,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fsd/access/caller.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_cache.h"
@@ -85,6 +86,10 @@ static void on_found(struct op *op, enum status st)
     struct fs *fs = op->fs;
 
     if (st != ST_OK && st != ST_PERMISSION_DENIED) {
+        const struct ino *top = ino_find_past_directory(&fs->table, probe_of(op)->rev, buf_slice(&fs->root));
+
+        if (top)
+            *ino_revision_checks(top) = (struct revision_checks){0};
         if (st == ST_FUTURE_REV || st == ST_COMPACTED)
             op_fail(op, ENOENT);
         else
@@ -92,7 +97,22 @@ static void on_found(struct op *op, enum status st)
         return;
     }
     op_set_ino(op, ino_get(&fs->table, ino_view_at(&fs->table, probe_of(op)->rev), INO_DIR, buf_slice(&fs->root)));
+    revision_checks_record(ino_revision_checks(op->ino), op_pid(op), loop_now_ns(fs->loop));
     op_reply_entry(op, op->ino, false); /* not cached, because the revision may be compacted */
+}
+
+/* A caller whose modes are checked (fsd/fuse/view_guard.h) never reuses a probe. */
+static void look_up_revision(struct op *op)
+{
+    struct fs *fs = op->fs;
+    struct ino *top = caller_needs_checks(op->req) ? NULL : ino_find_past_directory(&fs->table, probe_of(op)->rev, buf_slice(&fs->root));
+
+    if (top && revision_checks_are_reusable(ino_revision_checks(top), op_pid(op), loop_now_ns(fs->loop))) {
+        op_set_ino(op, top);
+        op_reply_entry(op, top, false);
+        return;
+    }
+    send_probe(op);
 }
 
 static void revisions_lookup(struct op *op, const char *name)
@@ -107,7 +127,7 @@ static void revisions_lookup(struct op *op, const char *name)
         }
     l->then = on_found;
     if (watch_path_parse_revision(slice_of_text(name), &l->rev) && l->rev)
-        send_probe(op);
+        look_up_revision(op);
     else
         op_fail(op, ENOENT);
 }

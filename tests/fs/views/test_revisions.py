@@ -9,6 +9,7 @@ import shutil
 import h2c
 import pytest
 import tiers
+from call_counts import counting
 from conftest import read, rounds, sh, wait_until, write
 
 COMPACT = "/etcdserverpb.KV/Compact"
@@ -125,3 +126,39 @@ def test_a_compacted_revision_is_gone(store, mount):
     wait_until("this member has heard of it", lambda: not os.path.exists(old))
     assert os.readlink(mount.at(".revisions/oldest")) == os.path.basename(kept)
     assert read(os.path.join(kept, "f")) == b"2"
+
+
+@pytest.mark.parametrize("store", ["raftd"], indirect=True)
+@pytest.mark.parametrize("per_directory", [10, 100])
+def test_diff_of_two_revisions_needs_few_requests(store, mount_on, keys, clock, per_directory):
+    keys.put_all([b"d/%d/%d" % divmod(n, per_directory) for n in range(200)])
+    old, new = keys.revision(), keys.put(b"d/1/7", b"y")
+    mount = mount_on(store.leader(), clock=clock)
+    with counting(mount) as cost:
+        changed = sh(f"diff -rq {old}/d {new}/d", cwd=mount.at(".revisions"), check=False).stdout
+    assert changed == f"Files {old}/d/1/7 and {new}/d/1/7 differ\n"
+    assert cost["store_requests"] <= 120
+
+
+@pytest.mark.parametrize("store", ["raftd"], indirect=True)
+def test_one_file_of_each_directory_downloads_no_others(store, mount_on, keys, clock):
+    for n in range(40):
+        revision = keys.put(b"d/%d/%d" % divmod(n, 4), b"x" * 10_000)
+    mount = mount_on(store.leader(), clock=clock)
+    with counting(mount) as cost:
+        sh(f"find .revisions/{revision}/d -type f -name 0 | xargs cat", cwd=mount.path)
+    assert cost["store_received_bytes"] < 12 * 10_000
+
+
+def test_a_compaction_ends_a_scan(store, mount_on, keys, clock):
+    """The process that was scanning notices it within 0.1 seconds, and any other at once."""
+    keys.put_all([b"d/%d" % n for n in range(20)])
+    mount = mount_on(store.leader(), clock=clock)
+    first, second = (mount.at(".revisions", str(keys.put(b"f", b"")), "d") for _ in range(2))
+    with clock.slowed():
+        assert len(tree(first)) == len(tree(second)) == 20
+        keys.compact(keys.put(b"f", b""))
+        assert "No such file" in sh(f"cat {first}/1", check=False).stderr
+        assert not os.path.exists(first)
+        clock.advance(0.1)
+        assert not os.path.exists(second)
