@@ -222,10 +222,16 @@ def measure_mount(bench):
         measure("echo > tmp; mv tmp file", "echo $TEXT >$DIR/tmp; mv $DIR/tmp $DIR/f3")
         measure("sed -i", "sed -i s/./x/ $DIR/f4")
         measure("mkdir; rmdir", "mkdir $DIR/dir; rmdir $DIR/dir")
+        run("mkdir app/d0/empty app/d1/empty app/d2/empty")
+        measure("mv an empty directory", "mv $DIR/empty $DIR/moved")
+        run("rmdir app/d[012]/moved")
         measure("cp -r", 'cp -r "$SOURCE" copy', is_per_file=True)
         measure("mv a tree, and back", "mv copy moved; mv moved copy", is_per_file=True)
         measure("rm -r", "rm -r copy", is_per_file=True)
         measure("flock", "flock $DIR/f5 true")
+        old, new = (kv.put(bench.node, b"/other/revision", b"") for _ in range(2))
+        measure("cat, in a revision", f"cat .revisions/{old}/$DIR/f0")
+        measure("diff -r of two revisions", f"diff -r .revisions/{old}/app .revisions/{new}/app", is_per_file=True)
 
 
 def measure_leases(bench):
