@@ -36,6 +36,12 @@ def test_only_the_service_reads_its_secret(machines):
     wait_for(web1, read_as("www-data", "/etc/shop-secrets/password | grep -x staple"))
 
 
+def test_the_settings_of_the_man_page_are_valid(shell):
+    settings = "".join(re.findall(r"^SYNC_\w+=.*\n", (pages.SOURCE / "doc/raftctl-sync.8").read_text(), re.MULTILINE))
+    (shell.directory / "app.env").write_text(settings.replace("\\-", "-").replace("\\(aq", "'"))
+    assert "--check=" in shell.run(f"raftctl sync-unit {shell.directory}/app.env --dry-run")
+
+
 def decryption():
     """The page's sync of the encrypted secrets, without its unit. tests/packages/test_sync_unit.py runs it with the unit."""
     command = re.search(r"^raftctl sync /secrets .*?done'", pages.find("sync.md").read_text(), re.DOTALL | re.MULTILINE)[0]
