@@ -27,8 +27,12 @@ def with_users(page):
 
 
 def init_team(machines, several_people):
-    """Sets up the cluster and the users, and runs the page. Both users then have the page's settings on the machine a."""
     init_cluster(machines)
+    add_team(machines, several_people)
+
+
+def add_team(machines, several_people):
+    """Adds the users, and runs the page. Both users then have the page's settings on the machine a."""
     for machine in "abc":
         for name, uid in USERS.items():
             machines[machine].run(f"useradd --no-log-init --uid {uid} --user-group --home-dir /srv/{name} {name}")

@@ -91,10 +91,15 @@ def test_the_counter_keeps_its_value(mounted, unit):
 
 def test_the_page(page, mounted):
     guide = page("leases-and-locks.md")
+    guide.remaining = [block for block in guide.remaining if "systemctl" not in block.code]  # tests/packages/test_service_list.py
     guide.run(mounted, until="Create a file that expires")
-    assert mounted.run("cat /mnt/raftfs/jobs/runs") == "1\n"
-
-    value, remaining = guide.run(mounted).splitlines()[:2]
+    value, remaining = guide.run(mounted, until="Run a command on one machine at a time").splitlines()[:2]
     assert value == "disk replacement"
     assert 60 < int(remaining) <= 3600
+
+    mounted.run("mkdir -p /etc/cron.daily")
+    guide.run(mounted)
+    assert mounted.run("cat /mnt/raftfs/jobs/runs") == "1\n"
+    days = mounted.run("/etc/cron.daily/report\n/etc/cron.daily/report").splitlines()
+    assert days and len(days) == len(set(days))  # midnight may pass
     mounted.run("cd /mnt/raftfs\nln -sT jobs claim\nln -sT jobs claim  # fails")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The safe ways of replacing.md show only whole files, and each row of its table agrees with the store's revisions."""
+"""The safe ways of mount.md show only whole files, and each row of its table agrees with the store's revisions."""
 
 import re
 
@@ -16,12 +16,13 @@ echo "$lines" >$NEW
 tar -C ~/{key} -cf $ARCHIVE f
 [ -e f ] || {{ echo old >f; chown 1:1 f; chmod 640 f; }}
 vim() {{ vim.tiny -N -u NONE -i NONE -es -c "1r $NEW" -c 1d -c wq "$1"; }}"""
-SAFE_WAYS = [block.code for block in pages.read_blocks(pages.find("replacing.md")) if block.headings[-1].startswith("Replace ")]
+SAFE_WAYS = [block.code for block in pages.read_blocks(pages.find("mount.md")) if block.headings[-1].startswith("Replace ")]
+OTHER_WAYS = pages.find("mount.md").read_text().partition("## Other ways to save")[2].partition("\n## ")[0]
 
 
 def table():
     """Yields each command of the table, with the other cells of its row."""
-    for row in re.findall(r"^\| (`.*) \|$", pages.find("replacing.md").read_text(), re.M):
+    for row in re.findall(r"^\| (`.*) \|$", OTHER_WAYS, re.M):
         commands, *cells = row.split(" | ")
         for command in re.findall("`(.*?)`", commands):
             yield re.sub(r"\b[A-Z]{3,}\b", r'"$\g<0>"', command), *cells
@@ -62,14 +63,13 @@ def exceed_quota(machine):
     wait_for(machine, "touch /mnt/raftfs/fill1 2>&1 | grep 'No space'")
 
 
-def test_the_page(page, mounted):
+def test_the_safe_ways(page, mounted):
     mounted.run("mkdir -m 750 /mnt/raftfs/shop\n(cd /mnt/raftfs/shop; echo old >db.conf; chmod 640 db.conf; chown -R 1:1 .)")
-    replacing, first = page("replacing.md"), revision(mounted)
-    replacing.run(mounted, until="Take a save back")
+    replacing, first = page("mount.md"), revision(mounted)
+    replacing.run(mounted, until="React to changes")
     assert {" ".join(state) for state in states_since(mounted, first, "shop/db.conf")} == {"4 640 1:1", "23 640 1:1"}
     assert mounted.run(f"cat /mnt/raftfs/.revisions/{revision(mounted)}/shop/*") == "20\nhost = db3\nport = 5432\n"
     assert len({line.split()[0] for line in mounted.run("raftctl log /shop").splitlines()[:2]}) == 1
-    replacing.run(mounted)
 
     show = "(cd /mnt/raftfs/.linearizable/shop; ls -A; cat db.conf; stat -c '%a %u:%g' . db.conf)"
     expected = "connections\ndb.conf\nhost = db3\nport = 5432\n750 1:1\n640 1:1\n"

@@ -27,7 +27,7 @@ def machines(build, tmp_path):
     """The members a and b with a plain path unit, and the read-only host c with the one of the guide."""
     guide = (pages.GUIDE / "mount.md").read_text()
     shown = re.search(r"```ini\n(.*?)```", guide, re.DOTALL)[1]
-    add_inotify = re.search(r"```console\n(echo RAFTFS_EXTRA_OPTIONS.*?)```", guide, re.DOTALL)[1]
+    add_inotify = re.search(r"```console\n(echo RAFTFS_EXTRA_OPTIONS=inotify.*?)```", guide, re.DOTALL)[1]
     with containers.with_build("abc", build, tmp_path) as (a, b, c):
         a.run("raftctl init\nraftctl put /app/limit 1")
         b.run("raftctl join", stdin=a.run(f"raftctl invite b {b.address}"))

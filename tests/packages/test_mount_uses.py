@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The recipes of mount-uses.md work with Debian's systemd, nginx and certbot. Pebble is the certificate authority.
+"""The guide's flag and cron job, and examples/certbot, work with Debian's systemd, nginx and certbot. Pebble is the certificate authority.
 
 The machine b already serves a site with a certificate, has the cron job, and polls the flag. Each recipe goes through a bad edit, an
 outage and a stopped mount. test_service_list.py runs the recipe for HAProxy.
@@ -33,7 +33,6 @@ echo local >/var/www/html/index.html
 systemctl enable --now nginx"""
 LOCAL_JOBS = """mkdir -p /etc/cron.daily
 for job in report rotate; do printf '#!/bin/sh\necho local %s\n' $job | install /dev/stdin /etc/cron.daily/$job; done"""
-SERVICE_LIST = "Register a service while it runs", "Give HAProxy the list"
 NGINX_PID = "systemctl show --property MainPID --value nginx"
 RENEW = "certbot renew --config-dir /mnt/raftfs/letsencrypt --force-renewal --no-random-sleep-on-renew"
 
@@ -115,7 +114,7 @@ def check_timer(a, b):
 
 
 def recipe(text):
-    (code,) = [block.code for block in page("mount-uses.md").remaining if text in block.code]
+    (code,) = [block.code for block in page("leases-and-locks.md").remaining if text in block.code]
     return code
 
 
@@ -162,7 +161,7 @@ def check_cron_job(a, b):
 
 
 def check_extra_options(b):
-    """Checks what mount.md says about /etc/default/mnt-raftfs and a remount."""
+    """Checks what raftfs(8) says about /etc/default/mnt-raftfs and a remount."""
 
     def flags_after(command):
         return set(b.run(f"{command}\nfindmnt -no OPTIONS /mnt/raftfs").split(",")) & {"ro", "noexec", "noatime"}
@@ -174,13 +173,12 @@ def check_extra_options(b):
     assert flags_after("raftfs -o remount,noexec /mnt/raftfs") == {"noexec"}
 
 
-def test_the_page(machines):
+def test_the_recipes(machines):
     a, b = machines
-    uses = page("mount-uses.md")
-    uses.remaining = [block for block in uses.remaining if block.headings[-1] not in SERVICE_LIST]
     with contextlib.closing(a.open_shell()) as on_a, contextlib.closing(b.open_shell()) as on_b:
         shells = {"a": on_a, "b": on_b}
-        for name in "concepts.md", "replacing.md", "mount.md", "leases-and-locks.md":
+        page("leases-and-locks.md").run(on_a, until="Register a service while it runs")
+        for name in "mount.md", "concepts.md":
             page(name).run(on_a)
         for shell in shells.values():
             repeat("nginx-servers.md", "Reload nginx and check the result", shell)
@@ -189,7 +187,10 @@ def test_the_page(machines):
         b.run(f"{LOCAL_JOBS}\necho on >/mnt/raftfs/flags/freeze")
         nginx, poller = b.run(NGINX_PID), b.start(recipe("until ["))
         assert poller.poll() is None
-        uses.run(shells)
+        on_a.run(recipe("echo off"))
+        on_b.run(recipe("until ["))
+        on_b.run(recipe("cron.daily"))
+        pages.Page(pages.SOURCE / "examples/certbot/README.md").run(shells)
         wait_answer(machines, "open")
         assert poller.wait(containers.COMMAND_SECONDS) == 0
         check_timer(a, b)
@@ -200,7 +201,7 @@ def test_the_page(machines):
     assert run_certbots_timer(b)
     assert (b.run(NGINX_PID), b.run("curl -fsS http://127.0.0.1/")) == (nginx, "local\n")
 
-    b.run("echo RAFTFS_EXTRA_OPTIONS=keep=/var/lib/raftfs.kept >/etc/default/mnt-raftfs\nsystemctl restart mnt-raftfs.mount")
+    b.run(re.search(r"```console\n(echo RAFTFS_EXTRA_OPTIONS=keep.*?)```", pages.find("mount.md").read_text(), re.DOTALL)[1])
     b.run("/usr/local/sbin/reload-nginx")  # brings the certificate into the offline cache
     b.wait_for("! grep . /mnt/raftfs/.status/pending")
     a.power_off()

@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The recipe of mount-uses.md that leads from a service's registration to HAProxy's list, with Debian's systemd and HAProxy."""
+"""A service's registration (leases-and-locks.md) leads to HAProxy's list (examples/haproxy), with Debian's systemd and HAProxy."""
 
 import contextlib
 import shutil
 
 import containers
+import pages
 import pytest
 from walkthrough import repeat
 
@@ -47,9 +48,10 @@ def machines(build, tmp_path):
             machine.run(START_SERVICE)
         a.run(f"echo {b.address} b >>/etc/hosts\n{START_HAPROXY}")
         with contextlib.closing(a.open_shell()) as on_a, contextlib.closing(b.open_shell()) as on_b:
-            repeat("mount-uses.md", "Register a service while it runs", {"a": on_a, "b": on_b})
+            for shell in on_a, on_b:
+                repeat("leases-and-locks.md", "Register a service while it runs", shell)
             a.wait_for(f"cat {ENTRIES}/*")
-            repeat("mount-uses.md", "Give HAProxy the list", {"a": on_a})
+            pages.Page(pages.SOURCE / "examples/haproxy/README.md").run({"a": on_a})
         yield a, b
 
 

@@ -39,7 +39,7 @@ def running(script, *words, **options):
 
 def register(path, **options):
     """Runs the guide's script, with a shorter pause. It prints a line after each round."""
-    script = re.search(r"^cat > /usr/local/sbin/register .*?\n(.*?)^END", pages.find("mount-uses.md").read_text(), re.M | re.S)[1]
+    script = re.search(r"^cat > /usr/local/sbin/register .*?\n(.*?)^END", pages.find("leases-and-locks.md").read_text(), re.M | re.S)[1]
     script = script.replace("/mnt/raftfs", str(path)).replace("sleep 5", "echo; sleep 0.1")
     return running(script, "web", "b", ADDRESS.strip(), stdout=subprocess.PIPE, **options)
 
