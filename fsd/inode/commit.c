@@ -2,8 +2,6 @@
 /* The commit policy. */
 #include "fsd/inode/commit.h"
 
-#include <sys/param.h>
-
 #include "common/codec.h"
 
 uint64_t commit_write_end(uint64_t offset, size_t size, size_t piece_bytes)
@@ -53,11 +51,9 @@ bool commit_has_large_hole(const struct commit_change *change, uint64_t base_byt
     uint64_t size = change->replace ? 0 : base_bytes;
 
     while (reader_left(&r)) {
-        struct held_write w = held_write_read(&r);
-        uint64_t off = w.offset == OFFSET_END ? size : w.offset;
-        if (is_large_hole(size, off))
+        uint64_t before = size;
+        if (is_large_hole(before, held_write_place(&r, &size).offset))
             return true;
-        size = MAX(size, off + w.data.len);
     }
     return change->resize && is_large_hole(size, change->size);
 }
@@ -83,4 +79,23 @@ bool commit_new_value(const struct commit_change *change, struct slice base, str
     else if (change->resize)
         fh_put(ret_value, change->size, slice_of(NULL, 0));
     return buf_len(ret_value) <= VALUE_BYTES_MAX;
+}
+
+bool commit_in_place(const struct commit_change *change, struct slice writes, struct blob **value)
+{
+    struct reader r = reader_of(writes);
+    uint64_t size = change->replace ? 0 : blob_slice(*value).len, written = held_writes_size(writes, size);
+
+    if (written > VALUE_BYTES_MAX || (change->resize && change->size > VALUE_BYTES_MAX))
+        return false;
+    if (change->replace)
+        blob_resize(value, 0);
+    blob_resize(value, written);
+    while (reader_left(&r)) {
+        struct held_write w = held_write_place(&r, &size);
+        put_bytes((*value)->data + w.offset, w.data.data, w.data.len);
+    }
+    if (change->resize)
+        blob_resize(value, change->size);
+    return true;
 }

@@ -43,5 +43,7 @@ struct commit_change {
 bool commit_has_large_hole(const struct commit_change *change, uint64_t base_bytes, struct slice writes);
 /* What the value becomes. writes: as file_hold keeps them. False: longer than VALUE_BYTES_MAX; *ret_value is then undefined. */
 bool commit_new_value(const struct commit_change *change, struct slice base, struct slice writes, struct buf *ret_value);
+/* Like commit_new_value, but changes *value, which is copied only if it is shared. On failure, it is untouched. */
+bool commit_in_place(const struct commit_change *change, struct slice writes, struct blob **value);
 
 #endif

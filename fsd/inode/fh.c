@@ -172,16 +172,26 @@ bool file_differs(const struct file *f)
     return f->truncate || buf_len(&f->held) || f->coming || f->own;
 }
 
+/* Returns the content that the held writes apply to. */
+static struct slice base_of_held(const struct file *f, struct slice committed)
+{
+    if (f->coming)
+        return blob_slice(f->coming);
+    if (f->truncate)
+        return slice_of(NULL, 0);
+    return f->own ? blob_slice(f->own) : committed;
+}
+
+uint64_t file_visible_size(const struct file *f, struct slice base)
+{
+    return held_writes_size(buf_slice(&f->held), base_of_held(f, base).len);
+}
+
 struct slice file_visible(const struct file *f, struct slice base, struct buf *scratch)
 {
     struct reader r = reader_of(buf_slice(&f->held));
 
-    if (f->own)
-        base = blob_slice(f->own);
-    if (f->coming)
-        base = blob_slice(f->coming);
-    else if (f->truncate)
-        base = slice_of(NULL, 0);
+    base = base_of_held(f, base);
     if (!buf_len(&f->held))
         return base;
     buf_clear(scratch);

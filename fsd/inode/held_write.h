@@ -36,6 +36,28 @@ static inline struct held_write held_write_read(struct reader *r)
     return w;
 }
 
+/* Reads the next record for a value of *size bytes, resolves OFFSET_END, and raises *size to the value's size after that write. */
+static inline struct held_write held_write_place(struct reader *r, uint64_t *size)
+{
+    struct held_write w = held_write_read(r);
+
+    if (w.offset == OFFSET_END)
+        w.offset = *size;
+    if (w.offset + w.data.len > *size)
+        *size = w.offset + w.data.len;
+    return w;
+}
+
+/* Returns the size that a value of `size` bytes has after the writes. */
+static inline uint64_t held_writes_size(struct slice writes, uint64_t size)
+{
+    struct reader r = reader_of(writes);
+
+    while (reader_left(&r))
+        held_write_place(&r, &size);
+    return size;
+}
+
 /* Marks the last record, which has that many bytes of data. */
 static inline void held_write_acknowledge_last(struct buf *writes, size_t data_bytes)
 {

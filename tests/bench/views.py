@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Benchmarks jobs whose cost must not depend on the wrong thing, at two sizes, for several raftfs programs.
+"""Benchmarks scans of past revisions, renames and writes to a removed file, at two sizes, for several raftfs programs.
 
     tests/bench/views.py build/raftd/raftd 0.11.0=~/.cache/raftfs-peers/raftfs-e79a464 now=build/fsd/raftfs
 
@@ -30,7 +30,7 @@ TXN_PUTS = 100
 class Job:
     name: str
     command: str  # $OLD and $NEW are revisions that differ in one key outside the tree
-    sizes: tuple[int, int]
+    sizes: tuple[int, int]  # the number of files in the tree, and $SIZE
     files_per_directory: int = 100
     setup: str = ":"
     repeats: int = 1
@@ -41,6 +41,7 @@ JOBS = [
     Job("diff -r of two revisions", DIFF, (200, 2000)),
     Job("diff -r of two revisions, 5 files in each directory", DIFF, (200, 2000), files_per_directory=5),
     Job("mv of an empty directory", "mv empty$((i - 1)) empty$i", (1000, 100_000), setup="ls -lR tree; mkdir empty0", repeats=20),
+    Job("writes of 1 kB to a removed file", "exec 3>tmp; rm tmp; dd if=/dev/zero bs=1000 count=$SIZE status=none >&3", (50, 5000)),
 ]
 
 
@@ -71,7 +72,9 @@ def measure(node: servers.Node, program: str, prefix: str, job: Job, count: int)
     with mounts.Mount(program, node.client_url, [f"prefix={prefix}"]) as mount:
 
         def run(command: str) -> None:
-            subprocess.run(["bash", "-ec", f"OLD={old} NEW={new}; {command}"], cwd=mount.path, stdout=subprocess.DEVNULL, check=True)
+            subprocess.run(
+                ["bash", "-ec", f"OLD={old} NEW={new} SIZE={count}; {command}"], cwd=mount.path, stdout=subprocess.DEVNULL, check=True
+            )
 
         run(job.setup)
         mount.wait_idle()
@@ -92,7 +95,7 @@ def main() -> None:
                         costs = measure(node, os.path.expanduser(program), f"/{len(rows)}/", job, count)
                         rows.append([f"{job.name}, {name}", count, *costs])
     print(f"{machine()}\n")
-    print(table(["job", "files", "ms", "CPU ms", "requests", "kB received"], rows))
+    print(table(["job", "size", "ms", "CPU ms", "requests", "kB received"], rows))
 
 
 if __name__ == "__main__":

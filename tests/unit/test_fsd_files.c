@@ -400,6 +400,7 @@ static void what_is_read_is_what_is_committed(void **state)
     for (int n = 0; n < 2000; n++) {
         struct fixture x;
         struct buf value = {0}, scratch = {0};
+        struct blob *own;
         char model[64] = "base";
         size_t len = 4;
         begin(&x, "base");
@@ -423,6 +424,12 @@ static void what_is_read_is_what_is_committed(void **state)
         assert_true(commit_new_value(&(struct commit_change){.replace = x.file->truncate}, blob_slice(x.a.value),
                                      buf_slice(&x.file->held), &value));
         assert_true(slice_equal(buf_slice(&value), slice_of(model, len)));
+        assert_int_equal(file_visible_size(x.file, blob_slice(x.a.value)), len);
+        own = n % 2 ? blob_ref(x.a.value) : blob_new(blob_slice(x.a.value));
+        assert_true(commit_in_place(&(struct commit_change){.replace = x.file->truncate}, buf_slice(&x.file->held), &own));
+        assert_true(slice_equal(blob_slice(own), slice_of(model, len)));
+        assert_true(slice_equal(blob_slice(x.a.value), slice_of_text("base")));
+        blob_unref(own);
         buf_fini(&value);
         buf_fini(&scratch);
         end(&x);
