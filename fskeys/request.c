@@ -11,10 +11,15 @@ void request_range(struct buf *out, const struct range_args *a)
     wire_bytes(out, 2, a->end);
     wire_int(out, 3, a->limit);
     wire_int(out, 4, a->rev);
+    if (a->newest_first) {
+        wire_uint(out, 5, ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND);
+        wire_uint(out, 6, ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE);
+    }
     wire_bool(out, 7, a->serializable);
     wire_bool(out, 8, a->keys_only);
     wire_bool(out, 9, a->count_only);
     wire_int(out, 10, a->min_mod_rev);
+    wire_int(out, 13, a->max_create_rev);
     wire_bool(out, 1000, true);
     wire_bool(out, 1003, a->authors);
     if (a->children) {
@@ -86,7 +91,7 @@ void txn_if_lease(struct buf *out, struct slice key, int64_t lease)
     wire_close(out, opened);
 }
 
-static void if_value(struct buf *out, unsigned result, struct slice key, struct slice value)
+static void if_value(struct buf *out, unsigned result, struct slice key, struct slice end, struct slice value)
 {
     size_t opened = wire_open(out, COMPARE);
 
@@ -95,17 +100,23 @@ static void if_value(struct buf *out, unsigned result, struct slice key, struct 
     wire_bytes(out, 3, key);
     wire_message(out, 7, value.len); /* present even when empty */
     buf_append_slice(out, value);
+    wire_bytes(out, 64, end);
     wire_close(out, opened);
 }
 
 void txn_if_value(struct buf *out, struct slice key, struct slice value)
 {
-    if_value(out, COMPARE_EQUAL, key, value);
+    if_value(out, COMPARE_EQUAL, key, slice_of(NULL, 0), value);
 }
 
 void txn_if_other_value(struct buf *out, struct slice key, struct slice value)
 {
-    if_value(out, COMPARE_NOT_EQUAL, key, value);
+    if_value(out, COMPARE_NOT_EQUAL, key, slice_of(NULL, 0), value);
+}
+
+void txn_if_all_values_above(struct buf *out, struct slice key, struct slice end, struct slice value)
+{
+    if_value(out, ETCDSERVERPB__COMPARE__COMPARE_RESULT__GREATER, key, end, value);
 }
 
 /* RequestOp: range 1, put 2, delete 3, txn 4, patch 1000, pieces 1002. */

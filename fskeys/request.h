@@ -28,7 +28,9 @@
 struct range_args {
     struct slice key, end; /* end empty: the key alone */
     int64_t limit, rev;
-    int64_t min_mod_rev; /* older keys are counted, but not returned */
+    int64_t min_mod_rev;    /* older keys are counted, but not returned */
+    int64_t max_create_rev; /* keys that were created later are counted, but not returned */
+    bool newest_first;      /* by create revision, before the limit applies */
     bool serializable, keys_only, count_only;
     bool authors;  /* raftd: with who made them */
     bool children; /* raftd: group by '/' from group_offset on; etcd does not know it */
@@ -46,6 +48,8 @@ void txn_if_all_mod(struct buf *out, struct slice key, struct slice end, int64_t
 void txn_if_all_older(struct buf *out, struct slice key, struct slice end, int64_t rev);
 void txn_if_value(struct buf *out, struct slice key, struct slice value);
 void txn_if_other_value(struct buf *out, struct slice key, struct slice value);
+/* Requires that [key, end) has a key, and that all its values sort after this one. */
+void txn_if_all_values_above(struct buf *out, struct slice key, struct slice end, struct slice value);
 /* Compares the lease of a key. An absent key has the lease 0. */
 void txn_if_lease(struct buf *out, struct slice key, int64_t lease);
 enum txn_branch { TXN_THEN = 2, TXN_ELSE = 3 };

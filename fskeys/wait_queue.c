@@ -4,10 +4,13 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
+#include "fskeys/ns.h"
 #include "proto/lock_keys.h"
 
 #define OWNER_BYTES (2 * LOCK_NUMBER_DIGITS)
+#define EXCERPT_ENTRIES 4 /* the waiter, its blocker, and two entries that the waiter's owner is still releasing */
 
 void wait_queue_prefix(struct slice file, bool is_fcntl, struct buf *ret_prefix)
 {
@@ -29,6 +32,35 @@ void wait_queue_entry_value(const struct ranges *r, bool is_held, struct buf *ou
 {
     buf_append_text(out, is_held ? LOCK_VALUE_HELD : "");
     ranges_write(r, out);
+}
+
+static void add_read(struct buf *txn, enum txn_branch b, struct range_args range)
+{
+    CLEANUP(buf_fini) struct buf end = {0};
+
+    ns_prefix_end(range.key, &end);
+    range.end = buf_slice(&end);
+    txn_range(txn, b, &range);
+}
+
+void wait_queue_txn_read(struct buf *txn, enum txn_branch b, struct slice prefix)
+{
+    add_read(txn, b, (struct range_args){.key = prefix});
+}
+
+void wait_queue_txn_read_excerpt(struct buf *txn, enum txn_branch b, struct slice prefix, int64_t create_rev)
+{
+    add_read(txn, b, (struct range_args){.key = prefix, .limit = EXCERPT_ENTRIES, .max_create_rev = create_rev, .newest_first = true});
+}
+
+/* Without "held", a value starts with 's' or 'x', so it sorts after all values that have that prefix. */
+void wait_queue_txn_if_none_held(struct buf *txn, struct slice prefix)
+{
+    CLEANUP(buf_fini) struct buf end = {0}, after_held = {0};
+
+    ns_prefix_end(prefix, &end);
+    ns_prefix_end(slice_of_text(LOCK_VALUE_HELD), &after_held);
+    txn_if_all_values_above(txn, prefix, buf_slice(&end), buf_slice(&after_held));
 }
 
 static int compare_entries(const void *a, const void *b)

@@ -12,12 +12,17 @@
  * the bytes to its existing key and prefixes "held", which makes the entry block earlier ones too. That write requires the queue to be
  * unchanged since it was read. A deletion could have granted a waiter its lock, and comparing revisions does not reveal deletions, so
  * the write also requires the entries that block those waiters to still exist.
+ *
+ * An exclusive lock on all bytes conflicts with every entry of another owner, so its waiter needs only an excerpt: its own entry and the
+ * few before it. A blocker in an excerpt is a blocker in the queue. An excerpt without one proves a grant only if it omits no earlier entry
+ * (`more` is not set) and no later entry is "held".
  */
 #ifndef FSKEYS_WAIT_QUEUE_H
 #define FSKEYS_WAIT_QUEUE_H
 
 #include "common/slice.h"
 #include "fskeys/ranges.h"
+#include "fskeys/request.h"
 #include "proto/attributes.h"
 #include "proto/rpc.pb-c.h"
 
@@ -40,6 +45,13 @@ void wait_queue_prefix(struct slice file, bool is_fcntl, struct buf *ret_prefix)
 void wait_queue_entry_key(struct slice prefix, uint64_t session, uint64_t owner, uint64_t number, struct buf *ret_key);
 
 void wait_queue_entry_value(const struct ranges *r, bool is_held, struct buf *out);
+
+/* Adds a read of the whole queue to a transaction. */
+void wait_queue_txn_read(struct buf *txn, enum txn_branch b, struct slice prefix);
+/* Adds a read of the excerpt that ends with the entry of this create revision, or with the newest entry if that is 0. */
+void wait_queue_txn_read_excerpt(struct buf *txn, enum txn_branch b, struct slice prefix, int64_t create_rev);
+/* Adds a condition that fails if an entry is "held". An empty queue or a malformed value can also fail it. */
+void wait_queue_txn_if_none_held(struct buf *txn, struct slice prefix);
 
 void wait_queue_read(struct wait_queue *l, const Etcdserverpb__RangeResponse *r, struct slice prefix);
 void wait_queue_fini(struct wait_queue *l);

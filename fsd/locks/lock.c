@@ -323,8 +323,24 @@ static void wait_for(struct lock *l, const struct wait_queue_entry *blocker, int
     grpc_stream_send(l->watch, buf_slice(&request));
 }
 
-/* Grants the lock or waits, depending on the queue that was read. */
-static void grant_or_wait(struct lock *l, const Etcdserverpb__RangeResponse *r)
+/* Other requests are compatible with any number of entries, so an excerpt could cost them a round trip even without contention. */
+static bool reads_excerpt(const struct lock *l)
+{
+    const struct range *wanted = &l->ranges.list[0];
+
+    return wanted->kind == RANGE_EXCLUSIVE && wanted->from == 0 && wanted->to == LAST_BYTE && !l->needs_whole_queue;
+}
+
+static void read_whole_queue(struct lock *l)
+{
+    lock_cancel_wait(l);
+    l->state = LOCK_WAITING;
+    l->needs_whole_queue = true;
+    lock_schedule(l, lock_read_queue, 0);
+}
+
+/* Grants the lock or waits. r is the whole queue at rev, or an excerpt that omits no later entry that is "held". */
+static void grant_or_wait(struct lock *l, const Etcdserverpb__RangeResponse *r, int64_t rev)
 {
     CLEANUP(wait_queue_fini) struct wait_queue queue = {0};
     const struct wait_queue_entry *own, *blocker;
@@ -332,13 +348,15 @@ static void grant_or_wait(struct lock *l, const Etcdserverpb__RangeResponse *r)
     wait_queue_read(&queue, r, buf_slice(&l->queue_prefix));
     own = wait_queue_find(&queue, buf_slice(&l->fence.key));
     blocker = own ? wait_queue_blocker(&queue, own) : NULL;
-    l->alone_rev = queue.count == 1 ? queue.rev : 0;
-    if (!own)
+    l->alone_rev = queue.count == 1 && !reads_excerpt(l) ? rev : 0;
+    if (blocker)
+        wait_for(l, blocker, rev);
+    else if (r->more)
+        read_whole_queue(l);
+    else if (!own)
         lock_request(l); /* the session ended while it waited */
-    else if (blocker)
-        wait_for(l, blocker, queue.rev);
     else
-        grant(l, queue.rev);
+        grant(l, rev);
 }
 
 static void on_queue_read(void *arg, enum status st, struct slice message, struct slice text)
@@ -349,7 +367,7 @@ static void on_queue_read(void *arg, enum status st, struct slice message, struc
     (void)text;
     l->queue_read = NULL;
     if (r && r->header)
-        grant_or_wait(l, r);
+        grant_or_wait(l, r, r->header->revision);
     else
         lock_schedule(l, lock_read_queue, RETRY_NS);
 }
@@ -365,6 +383,41 @@ struct grpc_request *lock_request_queue(struct lock *l, grpc_done_fn done)
     return store_call(l->all->fs, PATH_RANGE, buf_slice(&request), done, l);
 }
 
+/* Returns the queue or excerpt of a transaction that reads it second on success, and first on failure. NULL: it is malformed. */
+static const Etcdserverpb__RangeResponse *queue_of(const Etcdserverpb__TxnResponse *r)
+{
+    return txn_answer(r, r->succeeded ? 1 : 0);
+}
+
+static void on_excerpt_read(void *arg, enum status st, struct slice message, struct slice text)
+{
+    struct lock *l = arg;
+    CLEANUP(response_cleanup) Etcdserverpb__TxnResponse *r = call_decode(st, message, &etcdserverpb__txn_response__descriptor);
+
+    (void)text;
+    l->queue_read = NULL;
+    if (!r || !r->header || !queue_of(r))
+        lock_schedule(l, lock_read_queue, RETRY_NS);
+    else if (r->succeeded && !txn_kv(r, 0))
+        lock_request(l); /* the session ended while it waited */
+    else if (r->succeeded && txn_kv(r, 0)->create_revision != l->fence.create_rev)
+        read_whole_queue(l); /* a delayed request has created the key again, so the excerpt ends at another entry */
+    else
+        grant_or_wait(l, queue_of(r), r->header->revision);
+}
+
+static struct grpc_request *request_excerpt(struct lock *l)
+{
+    struct slice prefix = buf_slice(&l->queue_prefix);
+    CLEANUP(buf_fini) struct buf txn = {0};
+
+    wait_queue_txn_if_none_held(&txn, prefix);
+    txn_range(&txn, TXN_THEN, &(struct range_args){.key = buf_slice(&l->fence.key)});
+    wait_queue_txn_read_excerpt(&txn, TXN_THEN, prefix, l->fence.create_rev);
+    wait_queue_txn_read(&txn, TXN_ELSE, prefix);
+    return store_call(l->all->fs, PATH_TXN, buf_slice(&txn), on_excerpt_read, l);
+}
+
 void lock_read_queue(void *arg)
 {
     struct lock *l = arg;
@@ -372,7 +425,7 @@ void lock_read_queue(void *arg)
     if (!l->lease) /* no queue entry, as when it waits to extend a lock */
         lock_request(l);
     else if (!l->queue_read)
-        l->queue_read = lock_request_queue(l, on_queue_read);
+        l->queue_read = reads_excerpt(l) ? request_excerpt(l) : lock_request_queue(l, on_queue_read);
 }
 
 /* ---- requests: common start and end ---- */
@@ -410,13 +463,6 @@ static void on_request_end(struct op *op)
         lock_release(l, ETIMEDOUT);
     else
         lock_resume(l);
-}
-
-static void add_queue_read(struct op *op, const struct lock *l, enum txn_branch b)
-{
-    struct range_args all = {.key = buf_slice(&l->queue_prefix), .end = buf_slice(&op->end)};
-
-    txn_range(&op->request, b, &all);
 }
 
 static void start_request(struct op *op);
@@ -493,7 +539,7 @@ static void send_extension(struct op *op, const struct wait_queue *queue)
         if (queue->list[i].blocks_waiter)
             txn_if_there(&op->request, queue->list[i].key);
     txn_put(&op->request, TXN_THEN, key, buf_slice(&value), base->lease);
-    add_queue_read(op, base, TXN_ELSE);
+    wait_queue_txn_read(&op->request, TXN_ELSE, prefix);
     lock_write_key(op, on_extended);
 }
 
@@ -554,14 +600,13 @@ static void on_extended(struct op *op, enum status st, struct slice response)
 /* Continues with the queue that the transaction has read. This request or an earlier copy of it has created the entry. */
 static void take_entry(struct lock *l, const Etcdserverpb__TxnResponse *r)
 {
-    Etcdserverpb__RangeResponse *queue = (Etcdserverpb__RangeResponse *)(uintptr_t)txn_answer(r, r->succeeded ? 1 : 0);
+    const Etcdserverpb__RangeResponse *queue = queue_of(r);
 
     for (size_t i = 0; i < queue->n_kvs; i++)
         if (slice_equal(slice_of(queue->kvs[i]->key.data, queue->kvs[i]->key.len), buf_slice(&l->fence.key)))
             l->fence.create_rev = l->mod_rev = queue->kvs[i]->create_revision;
     l->may_be_queued = false;
-    queue->header = r->header;
-    grant_or_wait(l, queue);
+    grant_or_wait(l, queue, r->header->revision);
 }
 
 static void on_enqueued(struct op *op, enum status st, struct slice response)
@@ -572,25 +617,39 @@ static void on_enqueued(struct op *op, enum status st, struct slice response)
 
     if (r && !r->succeeded && !l->is_blocking)
         l->lease = 0; /* no key was made */
-    if (handle_failure(op, st, r && txn_answer(r, r->succeeded ? 1 : 0)))
+    if (handle_failure(op, st, r && queue_of(r)))
         return;
     if (r->succeeded || l->is_blocking) {
         take_entry(l, r);
         op_end(op);
         return;
     }
-    wait_queue_read(&queue, txn_answer(r, 0), buf_slice(&l->queue_prefix));
-    l->alone_rev = r->header->revision;
-    if (!wait_queue_find_conflict(&queue, buf_slice(&l->fence.key), &l->ranges.list[0]))
-        start_request(op);
-    else
+    wait_queue_read(&queue, queue_of(r), buf_slice(&l->queue_prefix));
+    if (wait_queue_find_conflict(&queue, buf_slice(&l->fence.key), &l->ranges.list[0])) {
         fail_request(op, EWOULDBLOCK);
+        return;
+    }
+    if (queue_of(r)->more)
+        l->needs_whole_queue = true;
+    else
+        l->alone_rev = r->header->revision;
+    start_request(op);
 }
 
 /* Returns whether an earlier request may have created the lock's key in the current session. */
 static bool is_repeated(const struct lock *l)
 {
     return l->may_be_queued && l->lease && l->lease == l->all->lease;
+}
+
+static void add_queue_read(struct op *op, enum txn_branch b, bool is_excerpt)
+{
+    struct slice prefix = buf_slice(&lock_of(op)->queue_prefix);
+
+    if (is_excerpt)
+        wait_queue_txn_read_excerpt(&op->request, b, prefix, 0);
+    else
+        wait_queue_txn_read(&op->request, b, prefix);
 }
 
 static void enqueue(struct op *op)
@@ -610,8 +669,9 @@ static void enqueue(struct op *op)
     else /* no entry conflicted at alone_rev, and none may have been added since */
         txn_if_all_older(&op->request, prefix, buf_slice(&op->end), l->alone_rev + 1);
     txn_put(&op->request, TXN_THEN, buf_slice(&l->fence.key), buf_slice(&value), l->lease);
-    add_queue_read(op, l, TXN_THEN);
-    add_queue_read(op, l, TXN_ELSE);
+    /* A new entry is the newest one. A non-blocking request adds it only if it is granted, and is refused for any conflicting entry. */
+    add_queue_read(op, TXN_THEN, l->is_blocking && reads_excerpt(l));
+    add_queue_read(op, TXN_ELSE, !l->is_blocking && reads_excerpt(l));
     lock_write_key(op, on_enqueued);
 }
 
