@@ -9,7 +9,11 @@
 
 #include "fsd/fs.h"
 
-#define BLOCKED_CALLS_MAX 1024u /* per mount; reaching it is logged, and further calls fail with EAGAIN */
+/*
+ * Per mount; reaching it is logged. Further calls must not fail with EAGAIN, which programs take for a lock that is held or for a lack of
+ * events, and so do not report.
+ */
+#define BLOCKED_CALLS_MAX 16384u
 
 struct blocked_call {
     struct fs *fs;
@@ -28,9 +32,9 @@ struct blocked_calls {
     unsigned count;
 };
 
-/* Queues the request. Replies with an error instead if it is already interrupted or the limit is reached. */
+/* Queues a read. Replies instead with EINTR if it is already interrupted, and with ENFILE at the limit. */
 void park(struct fs *fs, struct blocked_queue *q, fuse_req_t req, size_t size);
-/* Queues the request like park(), and calls left_fn if it is interrupted or rejected. */
+/* Queues a lock call like park(), but with ENOLCK at the limit. Calls left_fn if the call is interrupted or rejected. */
 void blocked_call_add_with_cancel(struct fs *fs, struct blocked_queue *q, fuse_req_t req, void (*left_fn)(void *arg), void *arg);
 /* Dequeues and frees the call. Returns its request, to which the caller replies. */
 fuse_req_t unpark(struct blocked_call *p);

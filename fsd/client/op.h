@@ -15,7 +15,7 @@
 #include "fsd/inode/name_lock.h"
 #include "fsd/inode/sharing.h"
 
-#define OPS_MAX 4096u /* kernel requests in progress; further ones fail with EAGAIN */
+#define OPS_MAX 32768u /* in progress, including background ops; further kernel requests fail with EAGAIN */
 
 struct publication;
 typedef void (*op_then_fn)(struct op *op, enum status st, struct slice answer);

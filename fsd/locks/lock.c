@@ -19,6 +19,7 @@
 
 #define POLL_NS (2 * NS_PER_MS)    /* repeats a progress request that the store has ignored */
 #define RETRY_NS (500 * NS_PER_MS) /* after a failed request or watch */
+#define DEADLOCK_STEPS_MAX 1024u   /* a longer cycle of waiters is not detected */
 
 struct op *lock_op_new(struct lock *l, const char *what, void (*on_end)(struct op *op))
 {
@@ -287,12 +288,29 @@ static const struct lock *find_local_blocker(const struct lock *l)
     return NULL;
 }
 
+/* Returns whether a request on this mount waits for an entry of this owner. */
+static bool is_awaited(const struct locks *all, uint64_t owner)
+{
+    const struct lock *own, *waiter;
+
+    TAILQ_FOREACH (own, &all->list, link) {
+        if (!own->is_fcntl || own->owner != owner)
+            continue;
+        TAILQ_FOREACH (waiter, &all->list, link)
+            if (waiter->state == LOCK_WAITING && slice_equal(buf_slice(&waiter->blocker_key), buf_slice(&own->fence.key)))
+                return true;
+    }
+    return false;
+}
+
 /* Returns whether the chain of blockers on this mount leads back to the lock's owner. */
 static bool is_deadlock(const struct lock *l)
 {
     const struct lock *next = l, *blocker;
 
-    for (unsigned i = 0; next && i < BLOCKED_CALLS_MAX; i++) {
+    if (!is_awaited(l->all, l->owner)) /* spares a new waiter the walk through a long queue */
+        return false;
+    for (unsigned i = 0; next && i < DEADLOCK_STEPS_MAX; i++) {
         blocker = find_local_blocker(next);
         if (!blocker)
             return false;
@@ -430,14 +448,27 @@ void lock_read_queue(void *arg)
 
 /* ---- requests: common start and end ---- */
 
-/* A blocking request outlasts an unavailable or busy store and a restore: it stays LOCK_REQUESTING, and on_request_end() repeats it. */
+/*
+ * A blocking request outlasts an unavailable or busy store and a restore: it stays LOCK_REQUESTING, and on_request_end() repeats it.
+ * A non-blocking one gets ENOLCK from a busy store, because EAGAIN would say that another owner has the lock.
+ */
 static void fail_request(struct op *op, int error)
 {
     struct lock *l = lock_of(op);
     bool is_unavailable = error == ETIMEDOUT || error == EHOSTUNREACH || error == ESTALE || error == EAGAIN;
 
     if (l->state == LOCK_REQUESTING && !(l->is_blocking && is_unavailable))
-        lock_release(l, error);
+        lock_release(l, error == EAGAIN ? ENOLCK : error);
+    op_end(op);
+}
+
+/* Ends a non-blocking request that conflicts with another owner's lock. */
+static void refuse_request(struct op *op)
+{
+    struct lock *l = lock_of(op);
+
+    if (l->state == LOCK_REQUESTING)
+        lock_release(l, EWOULDBLOCK);
     op_end(op);
 }
 
@@ -588,7 +619,7 @@ static void on_extended(struct op *op, enum status st, struct slice response)
     } else if (!holder) {
         send_extension(op, &queue);
     } else if (!l->is_blocking) {
-        fail_request(op, EAGAIN);
+        refuse_request(op);
     } else {
         wait_for(l, holder, queue.rev);
         op_end(op);
@@ -626,7 +657,7 @@ static void on_enqueued(struct op *op, enum status st, struct slice response)
     }
     wait_queue_read(&queue, queue_of(r), buf_slice(&l->queue_prefix));
     if (wait_queue_find_conflict(&queue, buf_slice(&l->fence.key), &l->ranges.list[0])) {
-        fail_request(op, EWOULDBLOCK);
+        refuse_request(op);
         return;
     }
     if (queue_of(r)->more)
@@ -685,7 +716,7 @@ static void wait_for_offline_lock(struct op *op)
     struct lock *l = lock_of(op);
 
     if (!l->is_blocking) {
-        fail_request(op, EWOULDBLOCK);
+        refuse_request(op);
         return;
     }
     l->state = LOCK_WAITING;

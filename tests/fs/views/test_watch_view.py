@@ -20,7 +20,7 @@ from conftest import SHELL_SECONDS, WAIT_SECONDS, Keys, read, sh, wait_until, wr
 from timers import catch_up, wait_blocked
 from views.watch_files import is_quiet, opened, read_lines
 
-READERS_MAX = PARKED_MAX = 1024
+READERS_MAX = 1024
 CHANGES = tiers.size(70, 1000)
 COMPACT = "/etcdserverpb.KV/Compact"
 
@@ -382,18 +382,14 @@ for _ in range(count):
 """
 
 
-def test_the_number_of_blocked_calls_is_limited(mount):
-    """A call beyond the limit fails at once. One process makes all the blocked calls, and killing it releases them."""
-    crowd = subprocess.Popen([sys.executable, "-c", CROWD, mount.at(".watch", "f"), str(PARKED_MAX + 1)], stdout=subprocess.PIPE, text=True)
+def test_more_reads_than_readers_can_block(mount):
+    """One process makes all the blocked calls, and killing it releases them. locks/test_long_queues.py tests their limit."""
+    crowd = subprocess.Popen([sys.executable, "-c", CROWD, mount.at(".watch", "f"), str(READERS_MAX + 1)])
     try:
-        assert crowd.stdout.readline() == f"{errno.EAGAIN}\n"
-        with pytest.raises(OSError) as caught, opened(mount, "f", 0) as fd:
-            os.read(fd, 1)
-        assert caught.value.errno == errno.EAGAIN
+        wait_blocked(mount, READERS_MAX + 1)
     finally:
         crowd.kill()
     assert crowd.wait(WAIT_SECONDS) == -signal.SIGKILL
-    assert mount.log().count("event=mount.too_many_blocked_calls") == 1
     with waiter(mount):
         pass
 
