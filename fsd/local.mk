@@ -78,6 +78,7 @@ libfsd_a_SOURCES = \
 	fsd/cache/growth.c fsd/cache/growth.h \
 	fsd/cache/torn.c fsd/cache/torn.h \
 	fsd/offline/offline_cache.c fsd/offline/offline_cache.h \
+	fsd/offline/offline_download.c fsd/offline/offline_download.h \
 	fsd/offline/offline_file.c fsd/offline/offline_file.h \
 	fsd/offline/offline_reads.c fsd/offline/offline_reads.h \
 	fsd/offline/offline_writes.c fsd/offline/offline_writes.h \

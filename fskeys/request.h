@@ -17,6 +17,7 @@
 #define PATH_DELETE "/etcdserverpb.KV/DeleteRange"
 #define PATH_TXN "/etcdserverpb.KV/Txn"
 #define PATH_MOVE "/raftfs.Tree/Move"
+#define PATH_DIGESTS "/raftfs.Tree/Digests"
 #define PATH_REPORT "/raftfs.Cluster/Report"
 #define PATH_WATCH "/etcdserverpb.Watch/Watch"
 #define PATH_MEMBERS "/etcdserverpb.Cluster/MemberList"

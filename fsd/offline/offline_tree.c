@@ -335,6 +335,16 @@ size_t offline_tree_count(const struct offline_tree *t)
     return HASH_COUNT(t->keys);
 }
 
+uint64_t offline_tree_bytes_beyond(const struct offline_tree *t, size_t len)
+{
+    uint64_t bytes = 0;
+
+    for (const struct offline_key *k = t->keys; k; k = k->hh.next)
+        if (k->kv.mod_time && k->kv.value.len > len)
+            bytes += k->kv.value.len - len;
+    return bytes;
+}
+
 void offline_tree_fini(struct offline_tree *t)
 {
     struct offline_key *k, *next;

@@ -68,6 +68,8 @@ bool offline_tree_has_below(struct offline_tree *t, struct slice prefix, int64_t
 /* Returns a key with the highest revision, or NULL. */
 const Mvccpb__KeyValue *offline_tree_newest(const struct offline_tree *t);
 size_t offline_tree_count(const struct offline_tree *t);
+/* Returns the total by which values exceed this length. Only keys from raftd count, which reports commit times. */
+uint64_t offline_tree_bytes_beyond(const struct offline_tree *t, size_t len);
 void offline_tree_fini(struct offline_tree *t);
 
 /* ---- file format ---- */
