@@ -2,8 +2,10 @@
 """Runs everyday operations with the programs of one version, and reads their costs from the member's metrics."""
 
 import collections
+import concurrent.futures
 import contextlib
 import dataclasses
+import fcntl
 import itertools
 import json
 import os
@@ -268,6 +270,39 @@ def measure_mount_options(bench):
                     run(f"cat app/d{directory}/f2")
 
 
+def measure_lock_waiters(bench):
+    """There is one waiter for each directory of the tree. Each appends a line while it holds the lock."""
+    count = bench.count // FILES_PER_DIRECTORY
+
+    def take():
+        with open(mount.at("jobs"), "ab") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            file.write(b"done\n")
+
+    with bench.mount() as mount, concurrent.futures.ThreadPoolExecutor(count) as pool:
+        mount.wait_idle()
+        with bench.clock.slowed(SLOWDOWN), bench.measuring("flock, with waiters", is_per_file=True):
+            with open(mount.at("jobs"), "wb") as holder:
+                fcntl.flock(holder, fcntl.LOCK_EX)
+                waiters = [pool.submit(take) for _ in range(count)]
+                wait_until("all are blocked", lambda: mount.counters()["blocked_calls"] == count)
+            for waiter in waiters:
+                waiter.result(PATIENCE_SECONDS)
+
+
+def measure_offline_cache(bench):
+    """The mount saves the cache when its download has ended. Waiting for that file sends no request."""
+    saved = bench.node.directory / "restart-kept/tree"
+
+    def saved_inode():
+        return saved.stat().st_ino if saved.exists() else None
+
+    for operation in "first start, keep=", "restart, keep=":
+        before = saved_inode()
+        with bench.measuring(operation, is_per_file=True), bench.mount("prefix=/app", f"keep={saved.parent}"):
+            wait_until("the cache is saved", lambda before=before: saved_inode() != before)
+
+
 class IdleMount:
     """A mount that no program uses. Its costs are its own requests and the bytes that it receives."""
 
@@ -322,6 +357,7 @@ def measure_idle_mounts(bench):
 
 MAIN_PARTS = measure_publish, measure_sync, measure_mount
 ALL_PARTS = measure_publish, measure_history, measure_sync, measure_mount, measure_leases, measure_mount_options, measure_idle_mounts
+ALL_PARTS += measure_lock_waiters, measure_offline_cache
 
 
 def measure(programs, directory, clock, count, size, unrelated, parts):
