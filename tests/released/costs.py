@@ -355,7 +355,7 @@ def measure_idle_mounts(bench):
                     bench.add_sample(f"idle {name}, {operation}, {label}", each.totals() - before[name])
 
 
-MAIN_PARTS = measure_publish, measure_sync, measure_mount
+MAIN_PARTS = measure_publish, measure_sync, measure_mount, measure_offline_cache
 ALL_PARTS = measure_publish, measure_history, measure_sync, measure_mount, measure_leases, measure_mount_options, measure_idle_mounts
 ALL_PARTS += measure_lock_waiters, measure_offline_cache
 
