@@ -101,7 +101,7 @@ def check_expired_entries(a, b):
     for machine in b, a:
         machine.run("systemctl stop mnt-raftfs.mount")
     a.wait_for("raftctl status | grep '/services/web is rejected'")
-    assert "no instance is registered" in a.attempt("raftctl rollout /services/web").stdout
+    a.wait_for("journalctl --unit 'raftfs-sync@*' | grep 'no instance is registered'")
     assert a.run(REQUESTS) in ("a\n", "b\n", "a b\n")
     for machine in a, b:
         machine.run("systemctl start mnt-raftfs.mount")
