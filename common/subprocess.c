@@ -39,10 +39,21 @@ static int open_in_memory(struct slice content, unsigned flags)
 enum status subprocess_file_open(struct subprocess_file *f, const char *program, struct slice content, struct error *ret_error)
 {
     f->fd = open_in_memory(content, 0);
+    f->len = content.len;
     snprintf(f->path, sizeof f->path, "/proc/self/fd/%d", f->fd);
     if (f->fd < 0 || fchmod(f->fd, S_IRUSR | S_IWUSR) < 0 || access(f->path, R_OK) < 0)
         return error_set(ret_error, ST_IO, "cannot pass a file to %s: %s; check that /proc is mounted", program, strerror(errno));
     return ST_OK;
+}
+
+bool subprocess_file_replace(struct subprocess_file *f, struct slice content)
+{
+    bool shrinks = content.len < f->len;
+
+    f->len = content.len;
+    if (content.len && pwrite(f->fd, content.data, content.len, 0) != (ssize_t)content.len)
+        return false;
+    return !shrinks || ftruncate(f->fd, (off_t)content.len) == 0;
 }
 
 void subprocess_file_close(struct subprocess_file *f)
@@ -196,6 +207,8 @@ static int spawn(struct subprocess *p, const int fds[STDERR_FILENO + 1])
             error = posix_spawn_file_actions_adddup2(&actions, fds[fd], fd);
         else if (p->streams[fd] == SUBPROCESS_DISCARD)
             error = posix_spawn_file_actions_addopen(&actions, fd, "/dev/null", O_RDWR, 0);
+    for (size_t i = 0; !error && i < p->dup_count; i++)
+        error = posix_spawn_file_actions_adddup2(&actions, p->dups[i].from, p->dups[i].to);
     if (!error)
         error = posix_spawnp(&p->pid, p->argv[0], &actions, &attributes, (char *const *)(uintptr_t)p->argv,
                              p->environment ? p->environment : environ);

@@ -32,12 +32,19 @@ enum subprocess_stream {
     SUBPROCESS_CAPTURE, /* the field `input`, `output` or `complaint` */
 };
 
+/* Makes the program's descriptor `to` a copy of `from`, as dup2(2) does. */
+struct subprocess_dup {
+    int from, to;
+};
+
 /* The struct must not move while the program runs. A caller that forks by itself sets `pid` and `command` instead of starting it. */
 struct subprocess {
-    const char *const *argv; /* argv[0] is looked up in PATH. Only subprocess_start reads argv, environment, input and advice. */
+    const char *const *argv; /* argv[0] is looked up in PATH. Only subprocess_start reads argv, environment, input, dups and advice. */
     char **environment;      /* NULL: that of this process */
     enum subprocess_stream streams[STDERR_FILENO + 1];
     struct slice input;
+    const struct subprocess_dup *dups;
+    size_t dup_count;
     const char *advice; /* what to do if the program cannot be started; may be NULL */
     unsigned limit_s;
 
@@ -73,11 +80,14 @@ bool subprocess_run_quietly(const char *const *argv);
 /* A file in memory, which every program that starts while it is open can read at `path`. */
 struct subprocess_file {
     int fd;
+    size_t len;
     char path[sizeof "/proc/self/fd/2147483647"];
 };
 
 /* `program` is for the error message. Close the file even after a failure. */
 enum status subprocess_file_open(struct subprocess_file *f, const char *program, struct slice content, struct error *ret_error) MUST_CHECK;
+/* Replaces the content of an open file. After a failure, the file is fit only for closing. */
+bool subprocess_file_replace(struct subprocess_file *f, struct slice content) MUST_CHECK;
 /* Does nothing if the descriptor is negative. */
 void subprocess_file_close(struct subprocess_file *f);
 

@@ -8,6 +8,7 @@
 
 #include "common/cleanup.h"
 #include "common/decimal.h"
+#include "common/mem.h"
 #include "ctl/config/commands.h"
 #include "ctl/config/revision_at.h"
 #include "ctl/config/source.h"
@@ -22,6 +23,7 @@
 #define LABEL_BYTES_MAX 65536u /* a label is an argument of diff(1), and Linux limits each to 128 KiB */
 
 #define REVISION_DIGITS_MAX 18
+#define BATCH_BYTES (4u << 20)
 
 struct diff_conf {
     struct client_conf client;
@@ -44,6 +46,18 @@ struct side {
     struct tree files;
 };
 
+struct change {
+    struct entry old, new; /* the mode of an absent one is 0 */
+    bool has_lines;
+};
+
+/* The changes that are not printed yet. Their values are fetched together, and compared in one run of diff(1). */
+struct batch {
+    struct change *list;
+    size_t count, cap;
+    size_t pair_count, bytes; /* of the changes that have lines */
+};
+
 struct comparison {
     struct side old, new;
     struct source source;
@@ -51,11 +65,15 @@ struct comparison {
     struct buf key, prefix; /* the path as a file and as a directory */
     struct client *client;
     bool is_brief;
+    struct batch batch;
+    struct text_diff text_diff;
     struct error *error;
 };
 
 static void comparison_fini(struct comparison *c)
 {
+    text_diff_fini(&c->text_diff);
+    free(c->batch.list);
     tree_fini(&c->old.files);
     listing_fini(&c->old.listing);
     tree_fini(&c->new.files);
@@ -164,7 +182,7 @@ static enum status read_side(struct comparison *c, struct side *s, struct client
 
 static void append_label(const struct side *s, const struct entry *e, struct buf *ret_label)
 {
-    if (!e) {
+    if (!e->mode) {
         buf_append_text(ret_label, "/dev/null");
         return;
     }
@@ -179,37 +197,90 @@ static void append_label(const struct side *s, const struct entry *e, struct buf
         buf_printf(ret_label, "\t(revision %" PRId64 ")", s->rev);
 }
 
-static enum status fetch_value(struct comparison *c, struct side *s, const struct entry *e)
+static enum status print_summary(const struct comparison *c, const struct change *ch)
 {
-    return e && e->kv ? key_set_fetch_values(&s->listing.keys, c->client, (struct slice[]){e->key}, 1, c->error) : ST_OK;
+    struct slice key = ch->new.mode ? ch->new.key : ch->old.key;
+
+    summary_line_print(&(struct summary_line){key, ch->old.mode, ch->new.mode, ch->has_lines}, true);
+    if (ferror(stdout)) /* for example, the reader of a pipe has exited */
+        return error_set(c->error, ST_IO, "cannot write to standard output");
+    return ST_OK;
 }
 
-static enum status print_lines(struct comparison *c, const struct entry *old, const struct entry *new)
+static enum status print_lines(struct comparison *c, const struct change *ch, const struct text_pair *pair)
 {
     CLEANUP(buf_fini) struct buf old_label = {0}, new_label = {0};
 
-    RETURN_IF_ERROR(fetch_value(c, &c->old, old));
-    RETURN_IF_ERROR(fetch_value(c, &c->new, new));
-    append_label(&c->old, old, &old_label);
-    append_label(&c->new, new, &new_label);
-    return text_diff_print(buf_text(&old_label), old ? entry_value(old) : slice_of(NULL, 0), buf_text(&new_label),
-                           new ? entry_value(new) : slice_of(NULL, 0), c->error);
+    append_label(&c->old, &ch->old, &old_label);
+    append_label(&c->new, &ch->new, &new_label);
+    return text_diff_print(&c->text_diff, pair, buf_text(&old_label), buf_text(&new_label), c->error);
 }
 
-static enum status print_change(void *arg, const struct entry *old, const struct entry *new)
+/* Makes `values` hold the batch's keys of one side, with their values. The listing keeps the digests, so that the values do not pile up. */
+static enum status fetch_values(const struct comparison *c, const struct side *s, struct key_set *values)
+{
+    struct slice keys[TEXT_DIFF_PAIRS_MAX];
+
+    key_set_init(values);
+    values->rev = s->rev;
+    for (size_t i = 0; i < c->batch.count; i++) {
+        struct change *ch = &c->batch.list[i];
+        struct entry *e = s == &c->old ? &ch->old : &ch->new;
+        Mvccpb__KeyValue *copy;
+
+        if (!ch->has_lines || !e->kv)
+            continue;
+        copy = arena_alloc(&values->arena, sizeof *copy);
+        *copy = *e->kv;
+        e->kv = copy;
+        keys[values->count] = e->key;
+        key_set_append(values, copy);
+    }
+    return key_set_fetch_values(values, c->client, keys, values->count, c->error);
+}
+
+static enum status print_batch(struct comparison *c)
+{
+    CLEANUP(key_set_fini) struct key_set old_values = {0}, new_values = {0};
+    struct text_pair pairs[TEXT_DIFF_PAIRS_MAX] = {0};
+    struct batch *b = &c->batch;
+
+    RETURN_IF_ERROR(fetch_values(c, &c->old, &old_values));
+    RETURN_IF_ERROR(fetch_values(c, &c->new, &new_values));
+    for (size_t i = 0, at = 0; i < b->count; i++)
+        if (b->list[i].has_lines)
+            pairs[at++] = (struct text_pair){entry_value(&b->list[i].old), entry_value(&b->list[i].new)};
+    text_diff_prepare(&c->text_diff, pairs, b->pair_count);
+    for (size_t i = 0, at = 0; i < b->count; i++) {
+        RETURN_IF_ERROR(print_summary(c, &b->list[i]));
+        if (b->list[i].has_lines)
+            RETURN_IF_ERROR(print_lines(c, &b->list[i], &pairs[at++]));
+    }
+    b->count = b->pair_count = b->bytes = 0;
+    return ST_OK;
+}
+
+static enum status on_change(void *arg, const struct entry *old, const struct entry *new)
 {
     struct comparison *c = arg;
-    const struct entry absent = {0}, *before = old ? old : &absent, *after = new ? new : &absent;
-    bool has_lines = !entry_has_same_value(before, after);
+    const struct entry absent = {0};
+    struct change ch = {.old = old ? *old : absent, .new = new ? *new : absent};
+    struct batch *b = &c->batch;
 
     if (!c->old.dir && !c->new.dir && source_excludes_key(&c->source, &c->filter, buf_slice(&c->prefix), (new ? new : old)->key))
         return ST_OK;
     if (((c->old.dir && !old) || (c->new.dir && !new)) && signature_is_key((new ? new : old)->key)) /* publish --sign adds it */
         return ST_OK;
-    summary_line_print(&(struct summary_line){new ? after->key : before->key, before->mode, after->mode, has_lines}, true);
-    if (ferror(stdout)) /* for example, the reader of a pipe has exited */
-        return error_set(c->error, ST_IO, "cannot write to standard output");
-    return has_lines && !c->is_brief ? print_lines(c, old, new) : ST_OK;
+    ch.has_lines = !entry_has_same_value(&ch.old, &ch.new);
+    if (c->is_brief || (!ch.has_lines && !b->count))
+        return print_summary(c, &ch);
+    b->list = mem_grow(b->list, &b->cap, b->count + 1, sizeof *b->list);
+    b->list[b->count++] = ch;
+    if (!ch.has_lines)
+        return ST_OK;
+    b->pair_count++;
+    b->bytes += entry_size(&ch.old) + entry_size(&ch.new);
+    return b->pair_count == TEXT_DIFF_PAIRS_MAX || b->bytes >= BATCH_BYTES ? print_batch(c) : ST_OK;
 }
 
 /* ---- the command ---- */
@@ -259,7 +330,8 @@ static enum status run_diff(struct command_call *call, struct error *ret_error)
     RETURN_IF_ERROR(read_side(&c, &c.new, client, ret_error));
     if (!c.old.dir && !c.new.dir && !c.old.listing.keys.count && !c.new.listing.keys.count)
         RETURN_IF_ERROR(path_check_not_denied(client, buf_slice(&c.key), ret_error));
-    return tree_compare(&c.old.files, &c.new.files, print_change, &c);
+    RETURN_IF_ERROR(tree_compare(&c.old.files, &c.new.files, on_change, &c));
+    return print_batch(&c);
 }
 
 const struct command diff_command = {

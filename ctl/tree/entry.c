@@ -63,6 +63,11 @@ struct slice entry_value(const struct entry *e)
     return e->kv ? value_of(e->kv) : e->value;
 }
 
+uint64_t entry_size(const struct entry *e)
+{
+    return e->kv ? value_size_of(e->kv) : e->value.len;
+}
+
 static bool has_digest(const struct entry *e)
 {
     return e->kv && value_is_digest(e->kv);

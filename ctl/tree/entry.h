@@ -39,6 +39,8 @@ struct entry entry_of_key(const struct key_set *keys, struct slice key, bool is_
 
 /* For an entry of a comparable listing, this may be a digest until key_set_fetch_values has replaced it. */
 struct slice entry_value(const struct entry *e);
+/* Returns the size of the value itself, even if the entry has only its digest. */
+uint64_t entry_size(const struct entry *e);
 bool entry_has_same_value(const struct entry *a, const struct entry *b);
 /* Returns the time that stat(2) shows for an entry of the store, or 0 if the store records none. */
 int64_t entry_mtime_s(const struct entry *e);

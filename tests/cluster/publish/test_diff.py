@@ -3,8 +3,10 @@
 
 import os
 import pty
+import shutil
 import subprocess
 
+import programs
 import pytest
 import raftctl
 import servers
@@ -77,3 +79,56 @@ def test_control_characters_do_not_reach_a_terminal(node, tmp_path):
         os.close(terminal)
         text = terminals.read_to_end(shown).decode()
     assert "\x1b" not in text and "\0" not in text and "+\\033[2J\tä" in text
+
+
+ODD_PAIRS = {
+    "added": (None, "a\n"),
+    "binary": ("\0a", "\0b"),
+    "becomes binary": ("a\n", "\0"),
+    "crlf": ("a\r\nb\r\n", "a\nb\r\n"),
+    "emptied": ("a\n", ""),
+    "empty": (None, ""),
+    "header": ("-- a\n++ b\n", "Binary files a and b differ\n++ c\n"),
+    "late nul": (5000 * "line\n" + "\0a\n", 5000 * "line\n" + "\0b\n"),
+    "newline": ("a\nb", "a\nb\n"),
+    "no newline": ("a", "b"),
+    "removed/file": ("a\n", None),
+    "-odd \"'\\\t\n\x1bä": ("a\n", "b\n"),
+}
+
+
+def make_odd_trees(directory, count):
+    """Returns two trees. Each of their `count` directories has every kind of change."""
+    trees = []
+    for side, name in enumerate(("old", "new")):
+        files = {f"{i}/{path}": pair[side] for i in range(count) for path, pair in ODD_PAIRS.items() if pair[side] is not None}
+        trees.append(fill(directory / name, files | {f"{i}/mode": "a\n" for i in range(count)}))
+        for i in range(count):
+            (trees[-1] / f"{i}/mode").chmod((0o644, 0o600)[side])
+            (trees[-1] / f"{i}/link").symlink_to(("binary", "crlf")[side])
+    return trees
+
+
+def test_many_changes_need_few_runs_of_diff_and_print_the_same(node, tmp_path):
+    old, new = make_odd_trees(tmp_path, 12)
+    first = raftctl.revision(raftctl.run(node, "publish", old, "/app"))
+    second = raftctl.revision(raftctl.run(node, "publish", new, "/app"))
+    tools = fill(tmp_path / "tools", {"diff": f'#!/bin/sh\necho >>{tmp_path}/runs\nexec {shutil.which("diff")} "$@"\n'})
+    (tools / "diff").chmod(0o755)
+    for sides in [first, new], [old, second], [second, first]:
+        command = raftctl.command(node, "diff", *sides, "/app")
+        released = subprocess.check_output([programs.peer("raftctl-e79a464"), *command[1:]])
+        assert subprocess.check_output(command, env=os.environ | {"PATH": f"{tools}:{os.environ['PATH']}"}) == released
+    assert len((tmp_path / "runs").read_text()) == 3 * 2
+
+
+@pytest.mark.parametrize("obstacle", ["busybox", "few descriptors"])
+def test_without_batches_each_file_is_compared_alone(node, tmp_path, obstacle):
+    old, new = make_odd_trees(tmp_path, 2)
+    raftctl.run(node, "publish", old, "/app")
+    program, *words = raftctl.command(node, "diff", new, "/app")
+    prefix = ["env", f"PATH={programs.busybox_programs(tmp_path / 'tools')}"] if obstacle == "busybox" else ["prlimit", "--nofile=32"]
+    released, today = (
+        subprocess.run([*prefix, p, *words], capture_output=True, check=True) for p in (programs.peer("raftctl-e79a464"), program)
+    )
+    assert (today.stdout, today.stderr) == (released.stdout, released.stderr)
