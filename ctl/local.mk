@@ -94,6 +94,7 @@ libctl_a_SOURCES = \
 	ctl/config/mode_guard.c ctl/config/mode_guard.h \
 	ctl/config/repository_guard.c ctl/config/repository_guard.h \
 	ctl/config/source.c ctl/config/source.h \
+	ctl/config/source_values.c ctl/config/source_values.h \
 	ctl/config/diff.c \
 	ctl/config/last_change.c ctl/config/last_change.h \
 	ctl/config/last_save.c ctl/config/last_save.h \

@@ -7,8 +7,10 @@
 #include "common/mem.h"
 #include "common/order.h"
 #include "ctl/client/sorted.h"
+#include "net/tls/digest.h"
 
-#define BATCH_KEYS 64 /* single keys per transaction */
+#define BATCH_KEYS 64                   /* single keys per transaction */
+#define ETCD_VALUE_BYTES_MAX (8u << 20) /* that a set keeps if it accepts digests */
 
 void key_set_init(struct key_set *k)
 {
@@ -33,6 +35,29 @@ static void on_key(void *arg, Mvccpb__KeyValue *kv)
     key_set_append(arg, kv);
 }
 
+/* etcd computes no digests. Without them, the memory would grow with the contents. */
+static void on_transient_key(void *arg, Mvccpb__KeyValue *kv)
+{
+    struct key_set *k = arg;
+    Mvccpb__KeyValue *copy = arena_alloc(&k->arena, sizeof *copy);
+    uint8_t sha256[DIGEST_SHA256_BYTES];
+    struct slice value = value_of(kv);
+
+    *copy = *kv;
+    copy->base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&mvccpb__key_value__descriptor); /* without the unknown fields */
+    copy->author = copy->rollback_author = NULL;
+    copy->part = NULL;
+    k->value_bytes += value.len;
+    if (k->value_bytes > ETCD_VALUE_BYTES_MAX && value.len > sizeof sha256) {
+        digest_sha256(value, sha256);
+        copy->value_size = value.len;
+        value = slice_of(sha256, sizeof sha256);
+    }
+    copy->key = field_of_slice(arena_copy(&k->arena, key_of(kv)));
+    copy->value = field_of_slice(arena_copy(&k->arena, value));
+    key_set_append(k, copy);
+}
+
 enum status key_set_scan(struct key_set *k, struct store_view *v, struct store_scan s, struct error *ret_error)
 {
     s.key_fn = on_key;
@@ -43,6 +68,7 @@ enum status key_set_scan(struct key_set *k, struct store_view *v, struct store_s
 enum status key_set_read(struct key_set *k, struct client *c, struct slice from, struct slice end, struct error *ret_error)
 {
     struct store_view v = {.client = c, .rev = k->rev, .is_raftd = k->is_raftd};
+    bool computes_digests = k->accepts_digests && !k->is_raftd;
     struct store_scan s = {.from = from,
                            .end = end,
                            .min_mod_rev = k->min_mod_rev,
@@ -52,8 +78,11 @@ enum status key_set_read(struct key_set *k, struct client *c, struct slice from,
                            .accepts_digests = k->accepts_digests,
                            .omits_authors = !k->has_authors,
                            .arena = &k->arena,
-                           .progress = &k->progress};
-    enum status st = key_set_scan(k, &v, s, ret_error);
+                           .is_transient = computes_digests,
+                           .progress = &k->progress,
+                           .key_fn = computes_digests ? on_transient_key : on_key,
+                           .arg = k};
+    enum status st = store_view_scan(&v, &s, ret_error);
 
     progress_end(&k->progress);
     k->rev = v.rev;

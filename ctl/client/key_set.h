@@ -15,8 +15,9 @@ struct key_set {
     int64_t rev;               /* revision of all reads; if 0, the first read sets it to the current one */
     int64_t min_mod_rev;       /* key_set_read skips older keys */
     int64_t range_count;       /* of the last key_set_read; see struct store_view */
+    uint64_t value_bytes;      /* that etcd has sent in place of digests */
     bool is_keys_only;         /* read no values; set it before the first read */
-    bool accepts_digests;      /* key_set_read may return digests instead of values (store_view.h) */
+    bool accepts_digests;      /* key_set_read may return digests instead of values (store_view.h), on etcd only in a large set */
     bool expects_small_values; /* key_set_read starts with a large page */
     bool has_authors;          /* key_set_read asks for them */
     bool is_raftd;             /* the server is raftd, not etcd */

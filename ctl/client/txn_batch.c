@@ -135,6 +135,14 @@ void txn_batch_explain_large_value(struct slice key, size_t bytes, struct error 
               buf_text(&name), bytes);
 }
 
+enum status txn_batch_explain_large_txn(size_t bytes, enum status st, struct error *ret_error)
+{
+    return error_set(ret_error, st,
+                     "the changes take %zu bytes, which exceeds the limit for one transaction (%u by default). "
+                     "Change one subdirectory at a time, or raise --max-request-bytes on all members. " NEEDS_STAGING,
+                     bytes, REQUEST_BYTES_MAX);
+}
+
 /* The store's limit is unknown. A file gets the blame if it makes up nearly all of the request, or exceeds the default limit. */
 static void explain_size(const struct txn_batch *c, enum status st, struct error *ret_error)
 {
@@ -148,10 +156,7 @@ static void explain_size(const struct txn_batch *c, enum status st, struct error
     else if (c->largest_bytes > REQUEST_BYTES_MAX || c->largest_bytes > bytes / 10 * 9)
         txn_batch_explain_large_value(c->largest, c->largest_bytes, ret_error);
     else
-        error_set(ret_error, st,
-                  "the changes take %zu bytes, which exceeds the limit for one transaction (%u by default). "
-                  "Change one subdirectory at a time, or raise --max-request-bytes on all members. " NEEDS_STAGING,
-                  bytes, REQUEST_BYTES_MAX);
+        txn_batch_explain_large_txn(bytes, st, ret_error);
 }
 
 /* The store does not say which key it denied. A single file is named; otherwise the directory that holds all written files is. */

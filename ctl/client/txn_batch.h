@@ -41,5 +41,7 @@ enum status txn_batch_probe(struct txn_batch *c, struct client *client, struct e
 #define OUTCOME_UNKNOWN "The outcome is unknown: all changes were committed, or none; check with raftctl log"
 /* Sets the message for a value that does not fit into a request. */
 void txn_batch_explain_large_value(struct slice key, size_t bytes, struct error *ret_error);
+/* Sets the message for a transaction that is too large, and returns st. */
+enum status txn_batch_explain_large_txn(size_t bytes, enum status st, struct error *ret_error);
 
 #endif

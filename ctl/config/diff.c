@@ -156,13 +156,24 @@ static bool has_local_side(const struct comparison *c)
     return c->old.dir || c->new.dir;
 }
 
+static enum status get_stored_keys(void *arg, const struct key_set **ret_keys, struct error *ret_error)
+{
+    const struct side *s = arg;
+
+    (void)ret_error;
+    *ret_keys = &s->listing.keys;
+    return ST_OK;
+}
+
+/* A local side needs the listing of the other one. */
 static enum status read_side(struct comparison *c, struct side *s, struct client *client, struct error *ret_error)
 {
+    const struct source_base base = {c->is_brief ? SOURCE_FOR_NAMES : SOURCE_FOR_LINES, get_stored_keys, c->old.dir ? &c->new : &c->old};
     enum status st;
 
     tree_init(&s->files, buf_slice(&c->prefix));
     if (s->dir)
-        return source_read(&c->source, s->dir, &s->files, ret_error);
+        return source_read(&c->source, s->dir, &base, &s->files, ret_error);
     if (s->time)
         RETURN_IF_ERROR(revision_at_find(client, buf_slice(has_local_side(c) ? &c->prefix : &c->key), s->time, &s->rev, ret_error));
     st = read_keys(c, s, client, ret_error);
@@ -326,8 +337,8 @@ static enum status run_diff(struct command_call *call, struct error *ret_error)
     RETURN_IF_ERROR(source_open(&c.source, &conf->source, ret_error));
     RETURN_IF_ERROR(client_open(client, &conf->client, ret_error));
     client->scope = buf_slice(&c.prefix);
-    RETURN_IF_ERROR(read_side(&c, &c.old, client, ret_error));
-    RETURN_IF_ERROR(read_side(&c, &c.new, client, ret_error));
+    RETURN_IF_ERROR(read_side(&c, c.old.dir ? &c.new : &c.old, client, ret_error));
+    RETURN_IF_ERROR(read_side(&c, c.old.dir ? &c.old : &c.new, client, ret_error));
     if (!c.old.dir && !c.new.dir && !c.old.listing.keys.count && !c.new.listing.keys.count)
         RETURN_IF_ERROR(path_check_not_denied(client, buf_slice(&c.key), ret_error));
     RETURN_IF_ERROR(tree_compare(&c.old.files, &c.new.files, on_change, &c));

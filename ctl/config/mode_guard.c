@@ -117,8 +117,8 @@ static void list_removed_files(struct mode_guard *g, const struct summary *chang
         if (!kv || !value_size_of(kv))
             continue;
         list = is_stored_privately(g, line->key) ? &g->removed_private : &g->removed_public;
-        digest_sha256(value_of(kv), digest);
-        buf_append(list, value_is_digest(kv) ? kv->value.data : digest, sizeof digest);
+        entry_get_digest(&(struct entry){.kv = kv}, digest);
+        buf_append(list, digest, sizeof digest);
     }
     sort_digests(&g->removed_private);
     sort_digests(&g->removed_public);
@@ -131,7 +131,7 @@ static bool is_moved_secret(const struct mode_guard *g, const struct entry *e)
 
     if (!buf_len(&g->removed_private))
         return false;
-    digest_sha256(entry_value(e), digest);
+    entry_get_digest(e, digest);
     return has_digest(&g->removed_private, digest) && !has_digest(&g->removed_public, digest);
 }
 

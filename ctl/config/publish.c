@@ -82,6 +82,8 @@ struct publisher {
     struct source source;
     struct delete_guard guard;
     struct tree tree;
+    struct listing base; /* that a large source was compared with, until the first attempt takes it */
+    bool has_base;
     bool is_done, has_checked_signatures;
     struct publish_checks checks;
     struct recording recording;
@@ -97,6 +99,7 @@ static void publisher_fini(struct publisher *p)
         rollout_fini(&p->rollout);
     preview_fini(&p->preview);
     publish_checks_fini(&p->checks);
+    listing_fini(&p->base);
     tree_fini(&p->tree);
     source_close(&p->source);
     buf_fini(&p->prefix);
@@ -304,6 +307,18 @@ static enum status check_guards(struct publisher *p, const struct listing *curre
     return st;
 }
 
+/* The store may have changed a file whose content the tree has dropped. */
+static enum status read_current(struct publisher *p, struct listing *current, struct error *ret_error)
+{
+    if (p->has_base) {
+        p->has_base = false;
+        listing_take(current, &p->base);
+        return ST_OK;
+    }
+    RETURN_IF_ERROR(listing_read_comparable(current, p->client, buf_slice(&p->prefix), 0, ret_error));
+    return source_values_reload(&p->source.origin, &p->tree, &current->keys, ret_error);
+}
+
 static enum status try_publish(struct publisher *p, struct error *ret_error)
 {
     CLEANUP(listing_fini) struct listing current = {0};
@@ -311,7 +326,7 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
     CLEANUP(changes_fini) struct changes ch = {0};
     int64_t keep_rev = 0;
 
-    RETURN_IF_ERROR(listing_read_comparable(&current, p->client, buf_slice(&p->prefix), 0, ret_error));
+    RETURN_IF_ERROR(read_current(p, &current, ret_error));
     p->is_first_version = !listing_has_files(&current);
     if (p->conf->key)
         RETURN_IF_ERROR(signing_keep_stored(&p->tree, &current, p->client, ret_error));
@@ -325,12 +340,31 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
     return publish_diff(p, &current, &d, &ch, ret_error);
 }
 
+static enum status open_client(struct publisher *p, struct error *ret_error)
+{
+    RETURN_IF_ERROR(client_open(p->client, &p->conf->client, ret_error));
+    p->client->scope = buf_slice(&p->prefix);
+    return ST_OK;
+}
+
+static enum status read_base(void *arg, const struct key_set **ret_keys, struct error *ret_error)
+{
+    struct publisher *p = arg;
+
+    RETURN_IF_ERROR(open_client(p, ret_error));
+    RETURN_IF_ERROR(listing_read_comparable(&p->base, p->client, buf_slice(&p->prefix), 0, ret_error));
+    p->has_base = true;
+    *ret_keys = &p->base.keys;
+    return ST_OK;
+}
+
 static enum status read_source(struct publisher *p, struct error *ret_error)
 {
     const struct publish_conf *conf = p->conf;
+    const struct source_base base = {SOURCE_FOR_PUBLISH, read_base, p};
 
     RETURN_IF_ERROR(source_open(&p->source, &conf->source, ret_error));
-    RETURN_IF_ERROR(source_read(&p->source, conf->words[0], &p->tree, ret_error));
+    RETURN_IF_ERROR(source_read(&p->source, conf->words[0], &base, &p->tree, ret_error));
     source_warn(&p->source, &p->tree);
     return conf->key ? signing_sign(&p->tree, conf->key, conf->is_check_only || conf->is_dry_run, ret_error) : ST_OK;
 }
@@ -339,7 +373,6 @@ static enum status publish(struct publisher *p, enum commit_policy policy, struc
 {
     int64_t deadline_ns;
 
-    p->client->scope = buf_slice(&p->prefix);
     p->checks = (struct publish_checks){.client = p->client,
                                         .source = p->conf->words[0],
                                         .commit = buf_text(&p->source.commit.id),
@@ -419,7 +452,10 @@ static enum status run_publish(struct command_call *call, struct error *ret_erro
     RETURN_IF_ERROR(note_check_message(conf->message, ret_error));
     RETURN_IF_ERROR(delete_guard_init(&p.guard, conf->delete_limits, conf->is_dry_run, conf->is_check_only, ret_error));
     RETURN_IF_ERROR(read_source(&p, ret_error));
-    RETURN_IF_ERROR(client_open(p.client, &conf->client, ret_error));
+    if (p.has_base) /* signing may have waited for the user */
+        p.has_base = listing_renew(&p.base, p.client, buf_slice(&p.prefix));
+    else
+        RETURN_IF_ERROR(open_client(&p, ret_error));
     return publish(&p, policy_of(call), ret_error);
 }
 

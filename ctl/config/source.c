@@ -170,6 +170,7 @@ struct reading {
     struct path_map paths; /* of the entries that were added; sorted only for a lookup */
     struct path_map roots; /* where git is asked for ignored files: dir, nested repositories, and the copies of links */
     struct findings filtered;
+    struct source_values values;
     bool has_links;
 };
 
@@ -209,21 +210,29 @@ static void find_real_dir(struct reading *r)
         buf_clear(&r->real_dir);
 }
 
-static bool on_entry(void *arg, const char *path, bool is_dir)
+static bool is_left_out(void *arg, const char *path, bool is_dir)
 {
-    struct reading *r = arg;
+    const struct reading *r = arg;
     const char *slash = strrchr(path, '/');
     bool is_git = strcmp(slash ? slash + 1 : path, GIT_NAME) == 0;
 
-    if (is_git && slash)
-        path_map_add(&r->roots, path, 0)->path[slash - path] = 0;
     if (is_excluded(r->source, buf_slice(&r->real_dir), path, is_dir))
         return true;
     /* A .git has the whole history, and often a token. So a pattern such as !.* must not include it along with other files. */
     return is_git && exclude_match(&r->source->git_patterns, path, is_dir) != EXCLUDE_NEGATED;
 }
 
-static void on_added(void *arg, const struct tree_file *f)
+static bool on_entry(void *arg, const char *path, bool is_dir)
+{
+    struct reading *r = arg;
+    const char *slash = strrchr(path, '/');
+
+    if (slash && strcmp(slash + 1, GIT_NAME) == 0)
+        path_map_add(&r->roots, path, 0)->path[slash - path] = 0;
+    return is_left_out(r, path, is_dir);
+}
+
+static enum status on_added(void *arg, struct tree *t, const struct tree_file *f, struct error *ret_error)
 {
     struct reading *r = arg;
     struct path_node *node = path_map_add(&r->paths, f->path, f->mode);
@@ -235,6 +244,7 @@ static void on_added(void *arg, const struct tree_file *f)
         path_map_add(&r->roots, f->path, 0);
     if ((f->has_filter && f->value.len) || git_is_encrypted(f->value) || git_is_lfs_pointer(f->value))
         findings_add(&r->filtered, r->dir, f->path);
+    return source_values_add(&r->values, t, f, ret_error);
 }
 
 /* The links that lead out of the directory, although it has their target. */
@@ -403,14 +413,17 @@ static void drop_write_for_others(struct tree *t)
     }
 }
 
-enum status source_read(struct source *s, const char *dir, struct tree *t, struct error *ret_error)
+enum status source_read(struct source *s, const char *dir, const struct source_base *base, struct tree *t, struct error *ret_error)
 {
     CLEANUP(reading_fini) struct reading r = {.source = s, .dir = dir};
-    const struct tree_filter filter = {on_entry, on_added, &r, s->copies_unsafe_links};
+    const struct tree_filter filter = {
+        .excludes_fn = on_entry, .added_fn = on_added, .arg = &r, .copies_unsafe_links = s->copies_unsafe_links};
     enum status st;
 
     if (s->ref && !*dir) /* probably an unset variable; git would read the whole current directory */
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "DIR is empty; give a directory, or . for the current one");
+    s->origin = (struct source_origin){.dir = dir, .commit_id = &s->commit.id, .copies_unsafe_links = s->copies_unsafe_links};
+    r.values = (struct source_values){.origin = s->origin, .base = *base, .excludes_fn = is_left_out, .arg = &r};
     find_real_dir(&r);
     st = s->ref ? tree_read_git(t, dir, s->ref, &filter, &s->commit, ret_error) : tree_read_directory(t, dir, &filter, ret_error);
     warn_of_ambiguous_name(&s->commit); /* it may explain a failure */

@@ -7,6 +7,7 @@
 #define CTL_CONFIG_SOURCE_H
 
 #include "ctl/cli/command.h"
+#include "ctl/config/source_values.h"
 #include "ctl/tree/chmod.h"
 #include "ctl/tree/exclude.h"
 #include "ctl/tree/git.h"
@@ -46,14 +47,19 @@ struct source {
     struct exclude_scopes gitignores;  /* those of git's own files again, relative to the absolute directory in which git applies them */
     /* After source_read: */
     struct git_commit commit; /* empty without --git */
+    struct source_origin origin;
 };
 
 /* Checks the options, and reads the patterns. Call source_close even after a failure. */
 enum status source_open(struct source *s, const struct source_conf *conf, struct error *ret_error) MUST_CHECK;
 void source_close(struct source *s);
 
-/* Fills an empty tree. Warns on standard error of files that are probably not what the user means. Call it once. */
-enum status source_read(struct source *s, const char *dir, struct tree *t, struct error *ret_error) MUST_CHECK;
+/*
+ * Fills an empty tree, in which the files that equal the base may have only their digests (source_values.h). Warns on standard error of
+ * files that are probably not what the user means. Call it once.
+ */
+enum status source_read(struct source *s, const char *dir, const struct source_base *base, struct tree *t,
+                        struct error *ret_error) MUST_CHECK;
 /* Warns of what is only harmful once it is published: a --chmod that closes directories. `t` is from source_read. */
 void source_warn(const struct source *s, const struct tree *t);
 

@@ -7,6 +7,7 @@
 #include "common/mem.h"
 #include "common/order.h"
 #include "ctl/rollout/plan/candidate.h"
+#include "ctl/tree/entry.h"
 
 /* A scan for digests passes over the known files between two others, unless the member needs a whole call for them (proto/tree.proto). */
 #define GAP_FILES_MAX 1024
@@ -29,7 +30,7 @@ static bool fill_locally(struct manifest_entry *e, const struct manifest *known)
     const struct manifest_entry *old = known ? manifest_find(known, e->path) : NULL;
 
     if (key_is_candidate(e->kv)) {
-        digest_sha256(value_of(e->kv), e->sha256);
+        entry_get_digest(&(struct entry){.kv = e->kv}, e->sha256);
         return true;
     }
     memset(e->sha256, 0, sizeof e->sha256);

@@ -14,6 +14,7 @@
 #include "ctl/tree/path.h"
 #include "ctl/tree/tree_diff.h"
 #include "proto/attributes.h"
+#include "proto/fields.h"
 
 /* ---- signing ---- */
 
@@ -27,6 +28,21 @@ static struct entry *find_signature(const struct tree *t)
     return NULL;
 }
 
+/* Gives the predicted keys the digests that the tree has, as in a comparable listing. */
+static void use_digests(const struct tree *t, struct key_set *predicted)
+{
+    for (size_t i = 0; i < t->count; i++) {
+        const struct local_digest *d = t->list[i].digest;
+        Mvccpb__KeyValue *kv;
+
+        if (!d)
+            continue;
+        kv = predicted->list[key_set_lower_bound(predicted, t->list[i].key)];
+        kv->value = field_of_slice(slice_of(d->sha256, sizeof d->sha256));
+        kv->value_size = d->size;
+    }
+}
+
 /* The manifest comes from the keys that the tree will have, so that it is made by the same code as on a host. */
 static enum status write_statement(const struct tree *t, struct buf *out, struct error *ret_error)
 {
@@ -36,10 +52,11 @@ static enum status write_statement(const struct tree *t, struct buf *out, struct
     CLEANUP(manifest_fini) struct manifest m = {0};
 
     key_set_init(&l.keys);
-    changes_init(&ch, t->prefix, false);
+    changes_init(&ch, t->prefix, true);
     manifest_init(&m);
     tree_diff_compute(&d, &l.keys, t, 0, &ch);
     candidate_predict(&l, t->prefix, &ch.steps);
+    use_digests(t, &l.keys);
     RETURN_IF_ERROR(manifest_list(&m, &l, t->prefix, ret_error));
     RETURN_IF_ERROR(digests_fill(&m, &(struct digest_source){0}, ret_error));
     signature_write_statement(&m, out);

@@ -21,6 +21,9 @@
 #define EXPIRING_FILES_MAX 500u
 #define REMOVALS_FACTOR 2u /* beyond those limits and up to this multiple, it only removes what has replaced them */
 
+#define ETCD_TXN_BYTES_CEILING                                                                                                             \
+    (256u << 20) /* far beyond any practical --max-request-bytes; encoding a transaction copies it several times */
+
 void changes_init(struct changes *ch, struct slice directory, bool is_dry_run)
 {
     *ch = (struct changes){.directory = directory, .permitted = directory, .is_dry_run = is_dry_run};
@@ -408,10 +411,19 @@ static enum status commit_staged(struct changes *ch, struct client *c, int64_t *
 
 /* ---- choosing the encoding ---- */
 
+static size_t packed_bytes(const struct step_list *steps)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < steps->count; i++)
+        bytes += raftfs__step__get_packed_size(steps->list[i]);
+    return bytes;
+}
+
 /* Returns whether the changes exceed every transaction limit that raftd can have. Each deletion may save the condition of a guarded key. */
 static bool needs_staging(const struct changes *ch)
 {
-    size_t parts = ch->base ? ch->base->count : 0, saved = 0, bytes = 0;
+    size_t parts = ch->base ? ch->base->count : 0, saved = 0, bytes = packed_bytes(&ch->steps) + packed_bytes(&ch->rollback);
 
     for (size_t i = 0; i < ch->steps.count; i++) {
         const Raftfs__Step *s = ch->steps.list[i];
@@ -419,10 +431,7 @@ static bool needs_staging(const struct changes *ch)
             saved++;
         else
             parts++;
-        bytes += raftfs__step__get_packed_size(s);
     }
-    for (size_t i = 0; i < ch->rollback.count; i++)
-        bytes += raftfs__step__get_packed_size(ch->rollback.list[i]);
     return parts > TXN_PARTS_CEILING + saved || bytes > (size_t)REQUEST_BYTES_CEILING;
 }
 
@@ -455,6 +464,8 @@ enum status changes_commit(struct changes *ch, struct client *c, int64_t *ret_re
 
     if (needs_staging(ch) && staged_commit_is_supported(c))
         return commit_staged(ch, c, ret_rev, ret_error);
+    if (ch->base && !ch->base->is_raftd && packed_bytes(&ch->steps) > ETCD_TXN_BYTES_CEILING)
+        return txn_batch_explain_large_txn(packed_bytes(&ch->steps), ST_REQUEST_TOO_LARGE, ret_error);
     st = commit_txn(ch, ch->extra, c, ret_rev, ret_error);
     if (status_has_rule(st, RETRY_SMALLER) && ch->steps.count && staged_commit_is_supported(c))
         return commit_staged(ch, c, ret_rev, ret_error);

@@ -66,7 +66,7 @@ static enum status add_listed(struct walk *w, DIR *dir)
         if (path_len)
             buf_append_byte(&w->path, '/');
         buf_append_text(&w->path, d->d_name);
-        RETURN_IF_ERROR(add_entry(w, dirfd(dir), d->d_name, d->d_type == DT_REG));
+        RETURN_IF_ERROR(add_entry(w, dirfd(dir), d->d_name, d->d_type == DT_REG && !w->filter->needs_only_sizes));
         w->path.end = w->path.start + path_len;
     }
     return errno ? fail(w, "cannot list") : ST_OK;
@@ -86,7 +86,7 @@ static enum status add_children(struct walk *w, int dir_fd, const char *name, in
     return st;
 }
 
-/* Only the top directory and the copies of unsafe links are reached through a link. is_regular: the directory lists a regular file. */
+/* Only the top directory and the copies of unsafe links are reached through a link. is_regular: it is a file that read_file will stat. */
 static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool is_regular)
 {
     struct tree_file f = {.path = buf_text(&w->path)};
@@ -113,9 +113,10 @@ static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool 
     if (f.is_copy)
         buf_clear(&w->value);
     flags = is_top || f.is_copy ? 0 : O_NOFOLLOW;
-    if (S_ISREG(f.mode))
+    if (S_ISREG(f.mode) && !w->filter->needs_only_sizes)
         RETURN_IF_ERROR(read_file(w, dir_fd, name, flags, &f));
     f.value = buf_slice(&w->value);
+    f.size = S_ISREG(f.mode) && w->filter->needs_only_sizes ? (uint64_t)s.st_size : f.value.len;
     RETURN_IF_ERROR(tree_add_file(w->tree, w->dir, &f, w->filter, w->error));
     w->copies += f.is_copy;
     if (S_ISDIR(f.mode))

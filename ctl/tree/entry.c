@@ -4,7 +4,6 @@
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/rng.h"
-#include "net/tls/digest.h"
 #include "proto/fields.h"
 
 mode_t entry_default_mode(bool is_dir)
@@ -65,25 +64,47 @@ struct slice entry_value(const struct entry *e)
 
 uint64_t entry_size(const struct entry *e)
 {
+    if (e->digest)
+        return e->digest->size;
     return e->kv ? value_size_of(e->kv) : e->value.len;
 }
 
-static bool has_digest(const struct entry *e)
+bool entry_lacks_value(const struct entry *e)
+{
+    return e->digest && !e->value.len;
+}
+
+static bool has_stored_digest(const struct entry *e)
 {
     return e->kv && value_is_digest(e->kv);
 }
 
+void entry_get_digest(const struct entry *e, uint8_t ret_sha256[DIGEST_SHA256_BYTES])
+{
+    if (e->digest)
+        memcpy(ret_sha256, e->digest->sha256, DIGEST_SHA256_BYTES);
+    else if (has_stored_digest(e) && e->kv->value.len == DIGEST_SHA256_BYTES)
+        memcpy(ret_sha256, e->kv->value.data, DIGEST_SHA256_BYTES);
+    else
+        digest_sha256(entry_value(e), ret_sha256);
+}
+
+static bool has_whole_value(const struct entry *e)
+{
+    return !entry_lacks_value(e) && !has_stored_digest(e);
+}
+
 bool entry_has_same_value(const struct entry *a, const struct entry *b)
 {
-    const struct entry *hashed = has_digest(a) ? a : b, *whole = has_digest(a) ? b : a;
-    uint8_t digest[DIGEST_SHA256_BYTES];
+    uint8_t of_a[DIGEST_SHA256_BYTES], of_b[DIGEST_SHA256_BYTES];
 
-    if (has_digest(a) == has_digest(b))
+    if (has_whole_value(a) && has_whole_value(b))
         return slice_equal(entry_value(a), entry_value(b));
-    if (entry_value(whole).len != value_size_of(hashed->kv))
+    if (entry_size(a) != entry_size(b))
         return false;
-    digest_sha256(entry_value(whole), digest);
-    return slice_equal(slice_of(digest, sizeof digest), entry_value(hashed));
+    entry_get_digest(a, of_a);
+    entry_get_digest(b, of_b);
+    return memcmp(of_a, of_b, sizeof of_a) == 0;
 }
 
 int64_t entry_mtime_s(const struct entry *e)

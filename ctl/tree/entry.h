@@ -5,8 +5,16 @@
 
 #include "ctl/client/key_set.h"
 #include "fskeys/attributes.h"
+#include "net/tls/digest.h"
 
 enum entry_kind { ENTRY_MISSING, ENTRY_FILE, ENTRY_LINK, ENTRY_DIR };
+
+/* Identifies the content of a local file that has more than DIGEST_SHA256_BYTES. */
+struct local_digest {
+    uint64_t size;
+    uint8_t sha256[DIGEST_SHA256_BYTES];
+    char path[]; /* relative to the source */
+};
 
 struct entry {
     enum entry_kind kind;
@@ -14,6 +22,8 @@ struct entry {
     struct slice key;      /* of a file; the prefix of a directory */
     struct slice value;    /* the content or the link's target; use entry_value */
     mode_t directory_mode; /* of a file %empty in a tree (tree.h), which also stands for its directory; otherwise 0 */
+    /* Only from a source: */
+    const struct local_digest *digest; /* may be NULL; otherwise `value` may be left empty */
     /* Only from the store: */
     const Mvccpb__KeyValue *kv;          /* the key, or the first key of a directory. A missing %empty may have one: the marker */
     const struct attributes *attributes; /* NULL unless some belong to this file; without the message */
@@ -41,6 +51,10 @@ struct entry entry_of_key(const struct key_set *keys, struct slice key, bool is_
 struct slice entry_value(const struct entry *e);
 /* Returns the size of the value itself, even if the entry has only its digest. */
 uint64_t entry_size(const struct entry *e);
+/* Returns whether a local file has only its digest. */
+bool entry_lacks_value(const struct entry *e);
+/* Hashes the value, unless the entry has its digest. */
+void entry_get_digest(const struct entry *e, uint8_t ret_sha256[DIGEST_SHA256_BYTES]);
 bool entry_has_same_value(const struct entry *a, const struct entry *b);
 /* Returns the time that stat(2) shows for an entry of the store, or 0 if the store records none. */
 int64_t entry_mtime_s(const struct entry *e);

@@ -42,6 +42,7 @@ struct reader {
     struct path_map map;       /* of the listing, by path in the repository */
     struct wanted_blob *blobs; /* still to be read */
     size_t blob_count, blob_cap;
+    bool skips_contents; /* of those blobs */
     struct git_filters filters;
     struct subprocess git; /* the last command */
     struct error *error;
@@ -337,9 +338,9 @@ static void forget_blobs(struct reader *r)
         free(r->blobs[--r->blob_count].path);
 }
 
-static enum status take_blob(struct reader *r, const struct wanted_blob *b, struct slice value)
+static enum status take_blob(struct reader *r, const struct wanted_blob *b, struct slice value, size_t bytes)
 {
-    struct tree_file f = {.path = b->path, .mode = b->node->mode, .value = value, .is_copy = b->is_copy};
+    struct tree_file f = {.path = b->path, .mode = b->node->mode, .value = value, .size = bytes, .is_copy = b->is_copy};
 
     if (!b->path && S_ISLNK(f.mode))
         path_node_set_target(b->node, value);
@@ -353,7 +354,7 @@ static enum status take_blob(struct reader *r, const struct wanted_blob *b, stru
     return tree_add_file(r->tree, r->dir, &f, r->filter, r->error);
 }
 
-/* git cat-file --batch prints "ID blob SIZE", a newline, the content and another newline. */
+/* git cat-file --batch prints "ID blob SIZE", a newline, the content and another newline. --batch-check prints the first line. */
 static enum status read_blob(struct reader *r, FILE *output, const struct wanted_blob *b, struct buf *scratch)
 {
     char header[BLOB_HEADER_BYTES_MAX];
@@ -364,10 +365,12 @@ static enum status read_blob(struct reader *r, FILE *output, const struct wanted
 
     if (bytes > REQUEST_BYTES_CEILING && b->path)
         return reject(r, b->path, "the file exceeds the largest possible value (15 MiB); split it, or --exclude it");
+    if (is_blob && r->skips_contents)
+        return take_blob(r, b, slice_of(NULL, 0), bytes);
     content = is_blob && bytes <= REQUEST_BYTES_CEILING ? buf_reserve(scratch, bytes + 1) : NULL;
     if (!content || fread(content, bytes + 1, 1, output) != 1)
         return error_set(r->error, ST_IO, "%s: git cannot read the file %s of the commit; run git fsck", r->dir, b->node->path);
-    return take_blob(r, b, slice_of(content, bytes));
+    return take_blob(r, b, slice_of(content, bytes), bytes);
 }
 
 /*
@@ -385,12 +388,13 @@ static enum status fetch_missing(struct reader *r, struct slice ids)
                      r->dir, (int)strcspn(r->git.complaint, "\n"), r->git.complaint);
 }
 
-/* Call finish even after a failure. */
+/* Call finish even after a failure. By default, git would keep up to 8 GiB of its packs mapped. */
 static enum status read_batch(struct reader *r)
 {
+    const char *format = r->skips_contents ? "--batch-check" : "--batch";
     CLEANUP(buf_fini) struct buf scratch = {0};
 
-    RETURN_IF_ERROR(start(r, WORDS("cat-file", "--batch", "--buffer")));
+    RETURN_IF_ERROR(start(r, WORDS("-c", "core.packedGitWindowSize=1m", "-c", "core.packedGitLimit=16m", "cat-file", format, "--buffer")));
     for (size_t i = 0; i < r->blob_count; i++)
         RETURN_IF_ERROR(read_blob(r, r->git.output, &r->blobs[i], &scratch));
     return ST_OK;
@@ -488,6 +492,7 @@ static enum status read_entries(struct reader *r, const char *ref)
         if (S_ISLNK(r->map.list[i].mode))
             want_blob(r, &r->map.list[i], NULL, false);
     RETURN_IF_ERROR(read_blobs(r));
+    r->skips_contents = r->filter->needs_only_sizes;
     want_attributes(r);
     RETURN_IF_ERROR(add_directory(r, top, &(struct tree_file){.path = "", .mode = top->mode}, 0));
     return read_blobs(r);

@@ -69,6 +69,34 @@ enum status listing_read_since(struct listing *l, struct client *c, struct slice
     return read_listing(l, c, prefix, false, ret_error);
 }
 
+bool listing_renew(struct listing *l, struct client *c, struct slice prefix)
+{
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_in_key_order(prefix);
+    CLEANUP(buf_fini) struct buf request = {0};
+    const Etcdserverpb__TxnResponse *r = NULL;
+    struct error ignored;
+    int64_t count = 0;
+
+    for (unsigned i = 0; i < ranges.count; i++) {
+        const struct range_args a = {.key = buf_slice(&ranges.list[i].from), .end = buf_slice(&ranges.list[i].end), .count_only = true};
+
+        txn_if_all_older(&request, a.key, a.end, l->keys.rev + 1);
+        txn_range(&request, TXN_THEN, &a);
+    }
+    if (rpc_call(c, RPC_TXN, buf_slice(&request), &l->keys.arena, &r, &ignored) != ST_OK)
+        return false;
+    if (client_note_read(c, r->header->cluster_id, r->header->revision, &ignored) != ST_OK)
+        return false;
+    if (r->header->cluster_id != l->version.cluster_id || r->header->revision < l->keys.rev) /* the store was restored */
+        return false;
+    for (unsigned i = 0; i < ranges.count; i++)
+        count += txn_answer(r, i) ? txn_answer(r, i)->count : 0;
+    if (!r->succeeded || count != l->version.key_count)
+        return false;
+    l->version.read_rev = l->keys.rev = r->header->revision;
+    return true;
+}
+
 enum status listing_read_marker_sizes(struct listing *l, struct client *c, struct error *ret_error)
 {
     CLEANUP(free_cleanup) struct slice *markers = NULL;
@@ -126,6 +154,13 @@ const Mvccpb__KeyValue *listing_find_last_write(const struct listing *l)
         if (l->keys.list[i]->mod_revision == l->version.changed_rev)
             return l->keys.list[i];
     return NULL;
+}
+
+void listing_take(struct listing *l, struct listing *from)
+{
+    *l = *from;
+    arena_take(&l->keys.arena, &from->keys.arena);
+    listing_init(from, 0);
 }
 
 void listing_fini(struct listing *l)

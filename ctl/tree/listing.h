@@ -24,6 +24,11 @@ enum status listing_read_comparable(struct listing *l, struct client *c, struct 
 /* Works as listing_read, but leaves out the keys that were last written before first_rev. */
 enum status listing_read_since(struct listing *l, struct client *c, struct slice prefix, int64_t first_rev, int64_t rev,
                                struct error *ret_error) MUST_CHECK;
+/*
+ * Finds out in one request whether the tree is still as a whole listing shows it. If so, the listing gets the current revision. Returns
+ * false if the request fails.
+ */
+bool listing_renew(struct listing *l, struct client *c, struct slice prefix);
 /* Completes the result of listing_read: etcd does not list sizes, but a key that ends with '/' is a file if it has a value. */
 enum status listing_read_marker_sizes(struct listing *l, struct client *c, struct error *ret_error) MUST_CHECK;
 /* Drops the files outside a subdirectory. The attribute keys and the version stay. */
@@ -32,6 +37,8 @@ void listing_narrow(struct listing *l, struct slice prefix);
 bool listing_has_write(const struct listing *l, int64_t rev);
 /* Returns a key that changed_rev wrote, or NULL if the listing is empty. */
 const Mvccpb__KeyValue *listing_find_last_write(const struct listing *l);
+/* Initializes `l` with the contents of `from`, which becomes empty. */
+void listing_take(struct listing *l, struct listing *from);
 void listing_fini(struct listing *l);
 
 static inline bool listing_has_files(const struct listing *l)

@@ -85,7 +85,7 @@ static const char *make_key(struct tree *t, struct slice path, bool is_dir, stru
     return problem;
 }
 
-static const char *check_file(mode_t mode, size_t bytes)
+static const char *check_file(mode_t mode, uint64_t bytes)
 {
     if (!S_ISDIR(mode) && mode & (S_ISUID | S_ISGID))
         return "set-user-ID and set-group-ID bits are not supported; clear them with chmod ug-s";
@@ -102,9 +102,10 @@ static enum entry_kind kind_of(mode_t mode)
 }
 
 /* Drops a directory's set-group-ID bit, which only sets the group of new files on the local disk. */
-enum status tree_add(struct tree *t, const char *origin, const char *path, mode_t mode, struct slice value, struct error *ret_error)
+static enum status add_without_value(struct tree *t, const char *origin, const char *path, mode_t mode, uint64_t bytes,
+                                     struct error *ret_error)
 {
-    const char *problem = check_file(mode, value.len);
+    const char *problem = check_file(mode, bytes);
     struct slice key = {0};
 
     if (!problem)
@@ -113,17 +114,22 @@ enum status tree_add(struct tree *t, const char *origin, const char *path, mode_
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s/%s: %s", origin, path, problem);
     append(t, (struct entry){.kind = kind_of(mode),
                              .mode = S_ISLNK(mode) ? S_IFLNK | ACCESSPERMS : mode & (S_IFMT | S_ISVTX | ACCESSPERMS),
-                             .key = key,
-                             .value = arena_copy(&t->arena, value)});
+                             .key = key});
+    return ST_OK;
+}
+
+enum status tree_add(struct tree *t, const char *origin, const char *path, mode_t mode, struct slice value, struct error *ret_error)
+{
+    RETURN_IF_ERROR(add_without_value(t, origin, path, mode, value.len, ret_error));
+    t->list[t->count - 1].value = arena_copy(&t->arena, value);
     return ST_OK;
 }
 
 enum status tree_add_file(struct tree *t, const char *origin, const struct tree_file *f, const struct tree_filter *filter,
                           struct error *ret_error)
 {
-    RETURN_IF_ERROR(tree_add(t, origin, f->path, f->mode, f->value, ret_error));
-    filter->added_fn(filter->arg, f);
-    return ST_OK;
+    RETURN_IF_ERROR(add_without_value(t, origin, f->path, f->mode, f->size, ret_error));
+    return filter->added_fn(filter->arg, t, f, ret_error);
 }
 
 /* Sorts by key, and the file %empty before its directory, which has the same key. */
@@ -154,11 +160,16 @@ static struct slice entry_key_at(const void *list, size_t at)
     return ((const struct entry *)list)[at].key;
 }
 
-bool tree_has_key(const struct tree *t, struct slice key)
+struct entry *tree_find(const struct tree *t, struct slice key)
 {
     size_t at = sorted_lower_bound(t->list, t->count, entry_key_at, key);
 
-    return at < t->count && slice_equal(t->list[at].key, key);
+    return at < t->count && slice_equal(t->list[at].key, key) ? &t->list[at] : NULL;
+}
+
+bool tree_has_key(const struct tree *t, struct slice key)
+{
+    return tree_find(t, key) != NULL;
 }
 
 /* ---- comparing ---- */

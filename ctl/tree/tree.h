@@ -36,6 +36,7 @@ struct tree_file {
     const char *path;
     mode_t mode;
     struct slice value;
+    uint64_t size;   /* of the value, even if that was not read */
     bool is_copy;    /* it replaces a symbolic link */
     bool has_filter; /* it comes from a commit whose attributes give it a git filter */
 };
@@ -43,11 +44,13 @@ struct tree_file {
 /* Selects entries by their relative path. An excluded directory is not opened. */
 struct tree_filter {
     bool (*excludes_fn)(void *arg, const char *path, bool is_dir);
-    void (*added_fn)(void *arg, const struct tree_file *f);
+    /* The entry is the last one of the tree, and has no value yet. f->value is valid only during the call. */
+    enum status (*added_fn)(void *arg, struct tree *t, const struct tree_file *f, struct error *ret_error);
     void *arg;
     bool copies_unsafe_links; /* replace each link that link_is_unsafe (links.h) with the file or directory that it leads to */
+    bool needs_only_sizes;
 };
-/* Adds an entry as tree_add does, and reports it to the filter. */
+/* Adds an entry as tree_add does, but leaves its value to the filter. */
 enum status tree_add_file(struct tree *t, const char *origin, const struct tree_file *f, const struct tree_filter *filter,
                           struct error *ret_error) MUST_CHECK;
 /* Fills an empty tree from a local directory, and sorts it. Shows progress on a terminal. */
@@ -55,7 +58,8 @@ enum status tree_read_directory(struct tree *t, const char *dir, const struct tr
 /* Fills an empty tree with the files and directory markers of a sorted set (listing.h), to which it then refers. */
 void tree_add_keys(struct tree *t, const struct key_set *keys);
 
-/* Searches a sorted tree. */
+/* Search a sorted tree. tree_find returns NULL if the key is absent. */
+struct entry *tree_find(const struct tree *t, struct slice key);
 bool tree_has_key(const struct tree *t, struct slice key);
 /* Returns whether the directory at this index has no entries. */
 bool tree_is_empty_at(const struct tree *t, size_t at);

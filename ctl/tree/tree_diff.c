@@ -19,7 +19,7 @@ struct diff_builder {
     size_t content_at, attributes_at; /* where the last searches in `current` ended */
     struct buf attributes_key;
     int64_t touch_rev;
-    bool has_rollback;
+    bool has_rollback, is_dry_run;
     struct slice restricted; /* the last outermost directory that loses readers; empty: none */
 };
 
@@ -133,6 +133,7 @@ static void diff_entry(struct diff_builder *m, const struct entry *e, bool is_em
 
     if (is_dir && !old.kv && !is_empty && mode == entry_default_mode(true))
         return;
+    INVARIANT(!is_written || !entry_lacks_value(e) || m->is_dry_run);
     add_target(m->d, &(struct target_key){.key = e->key, .value = e->value, .is_written = is_written});
     diff_attributes(m, old, mode, is_written);
     if (e->directory_mode)
@@ -311,8 +312,12 @@ static void add_writes(const struct diff_builder *m, struct step_list *steps)
 
 void tree_diff_compute(struct tree_diff *d, const struct key_set *current, const struct tree *tree, int64_t touch_rev, struct changes *ch)
 {
-    struct diff_builder m = {
-        .d = d, .root = tree->prefix, .current = current, .touch_rev = touch_rev, .has_rollback = ch->confirm_seconds > 0};
+    struct diff_builder m = {.d = d,
+                             .root = tree->prefix,
+                             .current = current,
+                             .touch_rev = touch_rev,
+                             .has_rollback = ch->confirm_seconds > 0,
+                             .is_dry_run = ch->is_dry_run};
 
     *d = (struct tree_diff){0};
     arena_init(&d->arena);

@@ -26,7 +26,7 @@ struct tree_diff {
 /*
  * Adds the writes to `ch`, with the condition that `current`, the keys of a comparable listing, is unchanged. Both results point into
  * `current` and `tree`, and `ch` points into d. ch->confirm_seconds must be set. An equal entry that was last written before touch_rev
- * gets its attributes written again, so that every reader of it sees a write.
+ * gets its attributes written again, so that every reader of it sees a write. Except in a dry run, each changed file must have its value.
  */
 void tree_diff_compute(struct tree_diff *d, const struct key_set *current, const struct tree *tree, int64_t touch_rev, struct changes *ch);
 void tree_diff_fini(struct tree_diff *d);
