@@ -32,6 +32,7 @@ COUNTERS = *METRICS, *VISITS
 IDLE_COUNTERS = {"requests": "store_requests", "sent": "store_received_bytes"}  # of an idle mount, in .status/counters
 IDLE_SIZES = {"20 B": 20, "100 kB": 100_000}
 FILES_PER_DIRECTORY = 10
+LARGE_FILE_BYTES = 15_000
 SLOWDOWN = 30  # keeps the mount's timers out of the counts
 KEEP_DELAY_SECONDS = 0.1  # after which the offline cache requests the progress of its watch
 SAMPLES = 3  # of a small operation, whose count one late timer would double
@@ -148,6 +149,8 @@ def measure_publish(bench):
     with bench.measuring("publish no change", is_per_file=True):
         bench.publish()
     bench.change_all()
+    with bench.measuring("diff all files", is_per_file=True):
+        bench.raftctl("diff", bench.source, "/app")
     with bench.measuring("publish all files", is_per_file=True):
         bench.publish()
     bench.change_one()
@@ -157,6 +160,17 @@ def measure_publish(bench):
         revision = raftctl.revision(bench.publish())
     with bench.measuring("revert one file"):
         bench.raftctl("revert", str(revision), "/app")
+
+
+def measure_large_source(bench):
+    """At the large size, publish and diff keep only the changed contents in memory."""
+    source = bench.node.directory / "large"
+    syncing.fill(source, {f"f{i}": LARGE_FILE_BYTES * "a" for i in range(bench.count)})
+    bench.raftctl("publish", source, "/large")
+    (source / "f0").write_text(LARGE_FILE_BYTES * "b")
+    for command in "diff", "publish":
+        with bench.measuring(f"{command} one of large files", is_per_file=True):
+            bench.raftctl(command, source, "/large")
 
 
 def measure_history(bench):
@@ -357,7 +371,7 @@ def measure_idle_mounts(bench):
 
 MAIN_PARTS = measure_publish, measure_sync, measure_mount, measure_offline_cache
 ALL_PARTS = measure_publish, measure_history, measure_sync, measure_mount, measure_leases, measure_mount_options, measure_idle_mounts
-ALL_PARTS += measure_lock_waiters, measure_offline_cache
+ALL_PARTS += measure_lock_waiters, measure_offline_cache, measure_large_source
 
 
 def measure(programs, directory, clock, count, size, unrelated, parts):
