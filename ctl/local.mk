@@ -9,6 +9,7 @@ libctl_a_SOURCES = \
 	ctl/client/client.c ctl/client/client.h ctl/client/internal.h \
 	ctl/client/explain.c \
 	ctl/client/history.c ctl/client/history.h \
+	ctl/client/history_tail.c ctl/client/history_tail.h \
 	ctl/client/interrupt.c ctl/client/interrupt.h \
 	ctl/client/lease_keeper.c ctl/client/lease_keeper.h \
 	ctl/client/key_set.c ctl/client/key_set.h \

@@ -11,9 +11,9 @@ void request_range(struct buf *out, const struct range_args *a)
     wire_bytes(out, 2, a->end);
     wire_int(out, 3, a->limit);
     wire_int(out, 4, a->rev);
-    if (a->newest_first) {
+    if (a->newest_first || a->last_changed_first) {
         wire_uint(out, 5, ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND);
-        wire_uint(out, 6, ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE);
+        wire_uint(out, 6, a->newest_first ? ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE : ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__MOD);
     }
     wire_bool(out, 7, a->serializable);
     wire_bool(out, 8, a->keys_only);

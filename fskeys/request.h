@@ -32,6 +32,7 @@ struct range_args {
     int64_t min_mod_rev;    /* older keys are counted, but not returned */
     int64_t max_create_rev; /* keys that were created later are counted, but not returned */
     bool newest_first;      /* by create revision, before the limit applies */
+    bool last_changed_first; /* by mod revision, before the limit applies */
     bool serializable, keys_only, count_only;
     bool authors;  /* raftd: with who made them */
     bool children; /* raftd: group by '/' from group_offset on; etcd does not know it */

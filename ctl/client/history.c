@@ -8,6 +8,7 @@
 
 #include "common/cleanup.h"
 #include "common/clock.h"
+#include "common/mem.h"
 #include "fskeys/request.h"
 #include "proto/field_numbers.h"
 #include "proto/wire.h"
@@ -182,55 +183,94 @@ static void open_watch(struct history_reader *r)
     grpc_stream_send(r->stream, buf_slice(&request));
 }
 
-static enum status read_from(struct history_reader *r, int64_t rev, struct error *ret_error)
+static void start_from(struct history_reader *r, int64_t rev)
 {
-    struct loop *loop = r->client->loop;
-    enum status st;
-
     r->from_rev = rev;
     r->is_created = r->is_done = false;
     r->status = ST_OK;
     r->header_rev = 0;
     r->probe_ns = 0;
-    r->start_ns = r->progress_ns = loop_now_ns(loop);
+    r->start_ns = r->progress_ns = loop_now_ns(r->client->loop);
     open_watch(r);
-    loop_timer_set(loop, &r->poll_timer, r->progress_ns + POLL_NS / 10);
-    while (!r->is_done)
-        loop_run_once(loop, -1);
-    loop_timer_cancel(loop, &r->poll_timer);
+    loop_timer_set(r->client->loop, &r->poll_timer, r->progress_ns + POLL_NS / 10);
+}
+
+static void stop(struct history_reader *r)
+{
+    loop_timer_cancel(r->client->loop, &r->poll_timer);
     if (r->stream)
         grpc_cancel(r->stream);
     r->stream = NULL;
+}
+
+/* Waits for the first of the readers. The others stop when they are done, because a watch would go on to the present. */
+static enum status wait_for_first(struct history_reader *r, size_t count, struct error *ret_error)
+{
+    enum status st;
+
+    while (!r->is_done) {
+        loop_run_once(r->client->loop, -1);
+        for (size_t i = 1; i < count; i++)
+            if (r[i].is_done)
+                stop(&r[i]);
+    }
+    stop(r);
     st = client_explain(r->client, r->status, buf_slice(&r->text), ret_error);
     buf_clear(&r->text);
     return st;
 }
 
-static enum status read_events(const struct history_query *h, struct client *c, int64_t *ret_restart_rev, struct error *ret_error)
+static enum status finish_first(struct history_reader *r, size_t count, struct error *ret_error)
 {
-    struct history_reader r = {.h = h, .client = c};
+    enum status st = wait_for_first(r, count, ret_error);
     unsigned renewals = 0;
-    enum status st;
 
-    arena_init(&r.arena);
-    loop_timer_init(&r.poll_timer, request_progress, &r);
-    show_progress(h, h->first_rev);
-    do
-        st = read_from(&r, h->first_rev, ret_error);
-    while (!r.has_events && client_renew_token(c, st, &renewals));
-    while (st == ST_COMPACTED && !h->is_exact && r.restart_rev > r.from_rev && r.restart_rev <= h->last_rev)
-        st = read_from(&r, r.restart_rev, ret_error);
-    arena_fini(&r.arena);
-    buf_fini(&r.text);
-    *ret_restart_rev = r.restart_rev;
+    while (!r->has_events && client_renew_token(r->client, st, &renewals)) {
+        start_from(r, r->h->first_rev);
+        st = wait_for_first(r, count, ret_error);
+    }
+    while (st == ST_COMPACTED && !r->h->is_exact && r->restart_rev > r->from_rev && r->restart_rev <= r->h->last_rev) {
+        start_from(r, r->restart_rev);
+        st = wait_for_first(r, count, ret_error);
+    }
     return st;
+}
+
+/* *ret_restart_rev is that of the first query. */
+static enum status read_events(const struct history_query *list, size_t count, struct client *c, int64_t *ret_restart_rev,
+                               struct error *ret_error)
+{
+    CLEANUP(free_cleanup) struct history_reader *readers = mem_zero(count * sizeof *readers);
+    enum status st = ST_OK;
+
+    show_progress(list, list->first_rev);
+    for (size_t i = 0; i < count; i++) {
+        readers[i] = (struct history_reader){.h = &list[i], .client = c};
+        arena_init(&readers[i].arena);
+        loop_timer_init(&readers[i].poll_timer, request_progress, &readers[i]);
+        start_from(&readers[i], list[i].first_rev);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (st == ST_OK)
+            st = finish_first(&readers[i], count - i, ret_error);
+        stop(&readers[i]);
+        arena_fini(&readers[i].arena);
+        buf_fini(&readers[i].text);
+    }
+    *ret_restart_rev = readers->restart_rev;
+    return st;
+}
+
+enum status history_read_together(const struct history_query *list, size_t count, struct client *c, struct error *ret_error)
+{
+    int64_t restart_rev;
+
+    return count ? read_events(list, count, c, &restart_rev, ret_error) : ST_OK;
 }
 
 enum status history_read(const struct history_query *h, struct client *c, struct error *ret_error)
 {
-    int64_t restart_rev;
-
-    return read_events(h, c, &restart_rev, ret_error);
+    return history_read_together(h, 1, c, ret_error);
 }
 
 static void ignore_event(void *arg, const Mvccpb__Event *e)
@@ -244,7 +284,7 @@ enum status history_find_oldest(struct client *c, struct slice key, int64_t comp
     const struct history_query h = {
         .from = key, .first_rev = compacted_rev, .last_rev = compacted_rev, .is_exact = true, .event_fn = ignore_event};
     int64_t restart_rev;
-    enum status st = read_events(&h, c, &restart_rev, ret_error);
+    enum status st = read_events(&h, 1, c, &restart_rev, ret_error);
 
     if (st != ST_OK && st != ST_COMPACTED)
         return st;

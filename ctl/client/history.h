@@ -24,6 +24,8 @@ struct history_query {
 };
 
 enum status history_read(const struct history_query *h, struct client *c, struct error *ret_error) MUST_CHECK;
+/* Reads a few queries in the same round trip, and returns the first failure in the list. The events of different queries interleave. */
+enum status history_read_together(const struct history_query *list, size_t count, struct client *c, struct error *ret_error) MUST_CHECK;
 /* Gets the oldest revision that can be read. compacted_rev must be older than that, and the user must be allowed to read `key`. */
 enum status history_find_oldest(struct client *c, struct slice key, int64_t compacted_rev, int64_t *ret_rev,
                                 struct error *ret_error) MUST_CHECK;

@@ -161,7 +161,7 @@ enum status key_set_fetch_values(struct key_set *k, struct client *c, struct sli
     return ST_OK;
 }
 
-enum status read_current_revision(struct client *c, struct slice key, int64_t *ret_rev, struct error *ret_error)
+enum status read_current_state(struct client *c, struct slice key, int64_t *ret_rev, bool *ret_exists, struct error *ret_error)
 {
     CLEANUP(buf_fini) struct buf directory = {0};
     CLEANUP(key_set_fini) struct key_set k = {0};
@@ -177,7 +177,15 @@ enum status read_current_revision(struct client *c, struct slice key, int64_t *r
     }
     RETURN_IF_ERROR(st);
     *ret_rev = k.rev;
+    *ret_exists = key_set_find(&k, key);
     return ST_OK;
+}
+
+enum status read_current_revision(struct client *c, struct slice key, int64_t *ret_rev, struct error *ret_error)
+{
+    bool exists;
+
+    return read_current_state(c, key, ret_rev, &exists, ret_error);
 }
 
 static struct slice key_at(const void *list, size_t at)

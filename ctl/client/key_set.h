@@ -39,6 +39,8 @@ enum status key_set_read_each(struct key_set *k, struct client *c, struct slice 
 enum status key_set_fetch_values(struct key_set *k, struct client *c, struct slice *list, size_t count, struct error *ret_error) MUST_CHECK;
 /* Gets the store's current revision. The user must be allowed to read `key`, or the directory of that name. */
 enum status read_current_revision(struct client *c, struct slice key, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
+/* Works as read_current_revision, and also gets whether `key` exists. */
+enum status read_current_state(struct client *c, struct slice key, int64_t *ret_rev, bool *ret_exists, struct error *ret_error) MUST_CHECK;
 
 static inline struct slice key_of(const Mvccpb__KeyValue *kv)
 {

@@ -134,6 +134,22 @@ static int compare(const void *a, const void *b)
     return order ? order : x->is_attributes - y->is_attributes;
 }
 
+/* Sorts the entries, and keeps those to print: the newest `limit`, without the attributes of a file that changed in the same revision. */
+static void select_entries(struct entries *e, int64_t limit)
+{
+    size_t count = 0;
+
+    if (e->count)
+        qsort(e->list, e->count, sizeof *e->list, compare);
+    for (size_t i = 0; i < e->count && (!limit || (int64_t)count < limit); i++) {
+        const struct entry *next = &e->list[i], *last = count ? &e->list[count - 1] : NULL;
+        bool is_duplicate = next->is_attributes && last && last->rev == next->rev && slice_equal(last->key, next->key);
+        if (!is_duplicate)
+            e->list[count++] = *next;
+    }
+    e->count = count;
+}
+
 /* Appends the short commit ID and the first line of the message, after a tab, which no other column contains. */
 static void append_note(struct note n, struct buf *out)
 {
@@ -192,26 +208,17 @@ static void print_json_entry(struct table *t, const struct entry *e, struct note
     table_print_part(t);
 }
 
-static void print_entries(struct entries *e, int64_t limit, bool is_json)
+static void print_entries(const struct entries *e, bool is_json)
 {
-    const struct entry *last = NULL;
     struct table json;
 
     table_init(&json, json_columns, COUNT_OF(json_columns), true);
-    if (e->count)
-        qsort(e->list, e->count, sizeof *e->list, compare);
     for (size_t i = 0; i < e->count; i++) {
         const struct entry *next = &e->list[i];
-        bool is_duplicate = next->is_attributes && last && last->rev == next->rev && slice_equal(last->key, next->key);
-        last = next;
-        if (is_duplicate)
-            continue;
         if (is_json)
             print_json_entry(&json, next, note_history_find(&e->notes, next->rev));
         else
             print_entry(next, note_history_find(&e->notes, next->rev));
-        if (limit && !--limit)
-            break;
     }
     if (is_json)
         table_print(&json);
@@ -314,25 +321,27 @@ static enum status read_history(struct path_query *p, struct client *c, struct e
     return history_read_path(p, c, ret_error);
 }
 
-static enum status read_entries(struct client *c, struct slice key, int64_t after_rev, bool is_exact, struct entries *e,
+static enum status read_entries(struct client *c, struct slice key, int64_t after_rev, bool is_exact, int64_t limit, struct entries *e,
                                 struct error *ret_error)
 {
-    struct path_query p = {
-        .key = key, .first_rev = after_rev + 1, .is_exact = is_exact, .change_fn = on_change, .stamp_fn = on_stamp, .arg = e};
+    struct path_query p = {.key = key,
+                           .first_rev = after_rev + 1,
+                           .is_exact = is_exact,
+                           .limit = limit,
+                           .change_fn = on_change,
+                           .stamp_fn = on_stamp,
+                           .arg = e};
 
-    RETURN_IF_ERROR(read_current_revision(c, key, &p.last_rev, ret_error));
+    RETURN_IF_ERROR(read_current_state(c, key, &p.last_rev, &p.is_file, ret_error));
     if (after_rev > p.last_rev)
         return error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, after_rev,
                          p.last_rev);
     if (after_rev < p.last_rev)
         RETURN_IF_ERROR(read_history(&p, c, ret_error));
     if (!e->count)
-        RETURN_IF_ERROR(path_check_not_denied(c, key, ret_error));
-    p.first_rev = p.last_rev;
-    for (size_t i = 0; i < e->count; i++)
-        p.first_rev = e->list[i].rev < p.first_rev ? e->list[i].rev : p.first_rev;
-    if (e->count)
-        RETURN_IF_ERROR(note_history_read_above(&e->notes, c, key, p.first_rev, p.last_rev, ret_error));
+        return path_check_not_denied(c, key, ret_error);
+    select_entries(e, limit);
+    RETURN_IF_ERROR(note_history_read_above(&e->notes, c, key, e->list[e->count - 1].rev, e->list[0].rev, ret_error));
     return mark_rollbacks(e, c, key, ret_error);
 }
 
@@ -363,8 +372,8 @@ static enum status run_log(struct command_call *call, struct error *ret_error)
     call->client->scope = buf_slice(&key);
     if (is_time)
         RETURN_IF_ERROR(revision_at_find_start(call->client, buf_slice(&key), conf->since, &after_rev, ret_error));
-    RETURN_IF_ERROR(read_entries(call->client, buf_slice(&key), after_rev, after_rev && !is_time, &entries, ret_error));
-    print_entries(&entries, conf->limit, conf->is_json);
+    RETURN_IF_ERROR(read_entries(call->client, buf_slice(&key), after_rev, after_rev && !is_time, conf->limit, &entries, ret_error));
+    print_entries(&entries, conf->is_json);
     if (!entries.count && conf->since)
         return ST_OK;
     if (!entries.count)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "common/cleanup.h"
+#include "ctl/client/history_tail.h"
 #include "ctl/client/key_set.h"
 #include "ctl/tree/path.h"
 #include "proto/attributes.h"
@@ -19,14 +20,18 @@ struct path_reader {
     const struct path_query *p;
     struct client *client;
     struct history_progress progress;
+    int64_t first_rev; /* rises when one range has enough changes for the limit */
+    bool has_events;
 };
 
 static void on_event(void *arg, const Mvccpb__Event *e)
 {
-    const struct path_query *p = ((struct path_reader *)arg)->p;
+    struct path_reader *r = arg;
+    const struct path_query *p = r->p;
     struct slice key = slice_of_field(e->kv->key);
     CLEANUP(buf_fini) struct buf owner = {0};
 
+    r->has_events = true;
     if (key.len && key.data[0])
         p->change_fn(p->arg, key, false, e);
     else if (attributes_owner_key(key, &owner)) /* not a stamp */
@@ -35,66 +40,96 @@ static void on_event(void *arg, const Mvccpb__Event *e)
         p->stamp_fn(p->arg, e);
 }
 
-static enum status read_part(struct path_reader *r, struct slice from, struct slice end, struct error *ret_error)
+static struct history_query query_of(struct path_reader *r, const struct directory_range *range)
 {
-    const struct path_query *p = r->p;
-    enum status st = history_read(&(struct history_query){.from = from,
-                                                          .end = end,
-                                                          .first_rev = p->first_rev,
-                                                          .last_rev = p->last_rev,
-                                                          .is_exact = p->is_exact,
-                                                          .needs_values = p->stamp_fn && !from.data[0], /* a stamp holds the note */
+    return (struct history_query){.from = buf_slice(&range->from),
+                                  .end = buf_slice(&range->end),
+                                  .first_rev = r->first_rev,
+                                  .last_rev = r->p->last_rev,
+                                  .is_exact = r->p->is_exact,
+                                  .needs_values = r->p->stamp_fn && range->part != DIRECTORY_FILES, /* a stamp holds the note */
+                                  .event_fn = on_event,
+                                  .arg = r,
+                                  .progress = &r->progress};
+}
 
-                                                          .event_fn = on_event,
-                                                          .arg = r,
-                                                          .progress = &r->progress},
-                                  r->client, ret_error);
+static enum status read_whole(struct path_reader *r, const struct directory_ranges *ranges, struct error *ret_error)
+{
+    for (unsigned i = 0; i < ranges->count; i++) {
+        const struct history_query h = query_of(r, &ranges->list[i]);
 
-    r->progress.part++;
-    return st;
+        if (i && ranges->list[i].part == ranges->list[i - 1].part)
+            r->progress.part--;
+        RETURN_IF_ERROR(history_read(&h, r->client, ret_error));
+        r->progress.part++;
+    }
+    return ST_OK;
+}
+
+/*
+ * The newest changes of the first range, which has the files, bound the others. Its search takes more round trips than a plain read. So
+ * only one range with changes is searched, and the others share a round trip.
+ */
+static enum status read_newest(struct path_reader *r, const struct directory_ranges *ranges, struct error *ret_error)
+{
+    struct history_query list[DIRECTORY_RANGES_MAX];
+    unsigned searched = 0;
+
+    if (!r->has_events) {
+        list[0] = query_of(r, &ranges->list[0]);
+        RETURN_IF_ERROR(history_read_tail(&list[0], r->p->limit, r->client, &r->first_rev, ret_error));
+        searched = 1;
+    }
+    for (unsigned i = searched; i < ranges->count; i++)
+        list[i] = query_of(r, &ranges->list[i]);
+    return history_read_together(list + searched, ranges->count - searched, r->client, ret_error);
+}
+
+static enum status read_ranges(struct path_reader *r, const struct directory_ranges *ranges, struct error *ret_error)
+{
+    return r->p->limit ? read_newest(r, ranges, ret_error) : read_whole(r, ranges, ret_error);
 }
 
 static enum status read_file(struct path_reader *r, struct error *ret_error)
 {
-    CLEANUP(buf_fini) struct buf attributes = {0};
+    CLEANUP(directory_ranges_fini)
+    struct directory_ranges ranges = {.count = FILE_PARTS, .list = {{.part = DIRECTORY_FILES}, {.part = DIRECTORY_OWN_ATTRIBUTES}}};
 
-    RETURN_IF_ERROR(read_part(r, r->p->key, slice_of(NULL, 0), ret_error));
-    attributes_key(false, r->p->key, &attributes);
-    return read_part(r, buf_slice(&attributes), slice_of(NULL, 0), ret_error);
+    buf_append_slice(&ranges.list[0].from, r->p->key);
+    attributes_key(false, r->p->key, &ranges.list[1].from);
+    return read_ranges(r, &ranges, ret_error);
 }
 
 static enum status read_dir(struct path_reader *r, struct slice prefix, struct error *ret_error)
 {
     CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_without_stamp(prefix);
 
-    for (unsigned i = 0; i < ranges.count; i++) {
-        if (i && ranges.list[i].part == ranges.list[i - 1].part)
-            r->progress.part--;
-        RETURN_IF_ERROR(read_part(r, buf_slice(&ranges.list[i].from), buf_slice(&ranges.list[i].end), ret_error));
-    }
-    return ST_OK;
+    return read_ranges(r, &ranges, ret_error);
 }
 
 /* Reads the path as a directory and as a file. A user may have permission for only one of them; it is an error only if both are denied. */
 static enum status read_path(struct path_reader *r, bool is_dir, struct error *ret_error)
 {
     CLEANUP(buf_fini) struct buf prefix = {0};
-    enum status dir_status, file_status;
+    bool is_file_first = r->p->is_file && !is_dir;
+    enum status first, second;
 
     key_to_prefix(r->p->key, &prefix);
-    dir_status = read_dir(r, buf_slice(&prefix), ret_error);
-    if (is_dir || (dir_status != ST_OK && dir_status != ST_PERMISSION_DENIED))
-        return dir_status;
-    r->progress.part = DIR_PARTS;
-    file_status = read_file(r, ret_error);
-    return file_status == ST_PERMISSION_DENIED ? dir_status : file_status;
+    first = is_file_first ? read_file(r, ret_error) : read_dir(r, buf_slice(&prefix), ret_error);
+    if (is_dir || (first != ST_OK && first != ST_PERMISSION_DENIED))
+        return first;
+    r->progress.part = is_file_first ? FILE_PARTS : DIR_PARTS;
+    second = is_file_first ? read_dir(r, buf_slice(&prefix), ret_error) : read_file(r, ret_error);
+    return second == ST_PERMISSION_DENIED ? first : second;
 }
 
 enum status history_read_path(const struct path_query *p, struct client *c, struct error *ret_error)
 {
     bool is_dir = slice_ends_with_slash(p->key);
-    struct path_reader r = {
-        .p = p, .client = c, .progress = {.line = {.in_percent = true}, .parts = is_dir ? DIR_PARTS : DIR_PARTS + FILE_PARTS}};
+    struct path_reader r = {.p = p,
+                            .client = c,
+                            .first_rev = p->first_rev,
+                            .progress = {.line = {.in_percent = true}, .parts = is_dir ? DIR_PARTS : DIR_PARTS + FILE_PARTS}};
     enum status st = read_path(&r, is_dir, ret_error);
 
     progress_end(&r.progress.line);

@@ -9,6 +9,8 @@ struct path_query {
     struct slice key; /* with or without a trailing '/' */
     int64_t first_rev, last_rev;
     bool is_exact;
+    int64_t limit; /* not 0: the revisions before the newest `limit` changes may be left out, or be incomplete */
+    bool is_file;  /* a hint that the newest changes are those of the file */
     /* Receives an event of the file or directory `key`, or of its attribute key (proto/attributes.h). Both are valid only during the call. */
     void (*change_fn)(void *arg, struct slice key, bool is_attributes, const Mvccpb__Event *e);
     void (*stamp_fn)(void *arg, const Mvccpb__Event *e); /* receives the stamps of subdirectories, with their values; may be NULL */

@@ -35,6 +35,7 @@ FILES_PER_DIRECTORY = 10
 LARGE_FILE_BYTES = 15_000
 SLOWDOWN = 30  # keeps the mount's timers out of the counts
 KEEP_DELAY_SECONDS = 0.1  # after which the offline cache requests the progress of its watch
+LOG_WINDOW = 120  # revisions that log --limit=10 reads at once
 SAMPLES = 3  # of a small operation, whose count one late timer would double
 
 
@@ -194,6 +195,17 @@ def measure_history(bench):
     bench.age()
     measure("undo", "undo")
     measure("revert --to", "revert", f"--to={published}")
+
+
+def measure_log_limit(bench):
+    """The older history of each path grows with the unrelated keys."""
+    with bench.node.channel() as channel:
+        for key in b"/quiet/file", b"/busy/file":
+            for _ in range(LOG_WINDOW + bench.unrelated):
+                kv.put(channel, key, b"")
+    for operation, path in ("log --limit", "/busy"), ("log --limit, changed long ago", "/quiet/file"):
+        with bench.measuring(operation):
+            bench.raftctl("log", "--limit=10", path)
 
 
 def measure_sync(bench):
@@ -371,7 +383,7 @@ def measure_idle_mounts(bench):
 
 MAIN_PARTS = measure_publish, measure_sync, measure_mount, measure_offline_cache
 ALL_PARTS = measure_publish, measure_history, measure_sync, measure_mount, measure_leases, measure_mount_options, measure_idle_mounts
-ALL_PARTS += measure_lock_waiters, measure_offline_cache, measure_large_source
+ALL_PARTS += measure_lock_waiters, measure_offline_cache, measure_large_source, measure_log_limit
 
 
 def measure(programs, directory, clock, count, size, unrelated, parts):

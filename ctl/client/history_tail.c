@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/client/history_tail.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/cleanup.h"
+#include "common/mem.h"
+#include "common/order.h"
+#include "ctl/client/store_view.h"
+
+#define SPARE_EVENTS 100 /* in a window; they cost less than another round trip */
+#define WINDOW_GROWTH 4
+
+struct tail {
+    const struct history_query *h;
+    struct store_view view;
+    int64_t wanted;
+    int64_t window_events; /* that the next window should have */
+    int64_t *revs;         /* of the events so far */
+    size_t count, cap;
+};
+
+static void tail_fini(struct tail *t)
+{
+    store_view_fini(&t->view);
+    free(t->revs);
+}
+
+static int64_t count_missing(const struct tail *t)
+{
+    return t->wanted - (int64_t)t->count;
+}
+
+static void on_event(void *arg, const Mvccpb__Event *e)
+{
+    struct tail *t = arg;
+
+    t->revs = mem_grow(t->revs, &t->cap, t->count + 1, sizeof *t->revs);
+    t->revs[t->count++] = e->kv->mod_revision;
+    t->h->event_fn(t->h->arg, e);
+}
+
+/* Returns a revision from which on this key alone probably has the missing events, or 0 if it has too few. */
+static int64_t estimate_from_key(const struct tail *t, const Mvccpb__KeyValue *kv)
+{
+    if (kv->version < count_missing(t))
+        return 0;
+    if (kv->version <= t->window_events)
+        return kv->create_revision;
+    return kv->mod_revision - (kv->mod_revision - kv->create_revision) / (kv->version - 1) * t->window_events;
+}
+
+/* Gets the start of the window that ends at last_rev. If the member refuses to sort so many keys, the window is the remaining history. */
+static enum status estimate_start(struct tail *t, int64_t last_rev, int64_t *ret_rev, struct error *ret_error)
+{
+    const struct range_args a = {
+        .key = t->h->from, .end = t->h->end, .rev = last_rev, .limit = count_missing(t), .keys_only = true, .last_changed_first = true};
+    Etcdserverpb__RangeResponse *r = NULL;
+    enum status st = store_view_range(&t->view, &a, &r, ret_error);
+    int64_t rev = t->h->first_rev;
+
+    if (st == ST_COMPACTED)
+        return st;
+    for (size_t i = 0; st == ST_OK && i < r->n_kvs; i++)
+        rev = MAX(rev, (int64_t)i + 1 == a.limit ? r->kvs[i]->mod_revision : estimate_from_key(t, r->kvs[i]));
+    *ret_rev = MIN(rev, last_rev);
+    return ST_OK;
+}
+
+static enum status read_older_windows(struct tail *t, struct history_query *window, struct error *ret_error)
+{
+    while (count_missing(t) > 0 && window->first_rev > t->h->first_rev) {
+        window->last_rev = window->first_rev - 1;
+        RETURN_IF_ERROR(estimate_start(t, window->last_rev, &window->first_rev, ret_error));
+        RETURN_IF_ERROR(history_read(window, t->view.client, ret_error));
+        if (t->window_events < INT64_MAX / WINDOW_GROWTH)
+            t->window_events *= WINDOW_GROWTH;
+    }
+    return ST_OK;
+}
+
+static enum status check_not_compacted(struct tail *t, struct error *ret_error)
+{
+    Etcdserverpb__RangeResponse *r = NULL;
+
+    return store_view_range(&t->view, &(struct range_args){.key = t->h->from, .rev = t->h->first_rev, .count_only = true}, &r, ret_error);
+}
+
+enum status history_read_tail(const struct history_query *h, int64_t count, struct client *c, int64_t *ret_first_rev,
+                              struct error *ret_error)
+{
+    CLEANUP(tail_fini) struct tail t = {.h = h, .wanted = count};
+    struct history_query window = *h;
+    enum status st;
+
+    store_view_init(&t.view, c);
+    window.event_fn = on_event;
+    window.arg = &t;
+    if (count < (h->last_rev - h->first_rev - SPARE_EVENTS) / 2) {
+        t.window_events = 2 * count + SPARE_EVENTS;
+        window.first_rev = h->last_rev - t.window_events;
+    }
+    RETURN_IF_ERROR(history_read(&window, c, ret_error));
+    st = read_older_windows(&t, &window, ret_error);
+    if (st != ST_OK && (st != ST_COMPACTED || h->is_exact))
+        return st;
+    if (h->is_exact && window.first_rev > h->first_rev)
+        RETURN_IF_ERROR(check_not_compacted(&t, ret_error));
+    *ret_first_rev = h->first_rev;
+    if (count_missing(&t) <= 0) {
+        qsort(t.revs, t.count, sizeof *t.revs, order_int64s);
+        *ret_first_rev = t.revs[-count_missing(&t)];
+    }
+    return ST_OK;
+}
