@@ -78,6 +78,7 @@ static enum status add_user(struct command_call *call, struct error *ret_error)
                          "PATH must start with /; give the password on standard input or with --password-file");
     if (a->words[1])
         RETURN_IF_ERROR(path_to_prefix(a->words[1], &prefix, ret_error));
+    RETURN_IF_ERROR(user_check_length(call->client, &spec, ret_error));
     RETURN_IF_ERROR(user_exists(call->client, spec.name, &exists, ret_error));
     if (!exists)
         RETURN_IF_ERROR(removal_finish(call->client, spec.name, ret_error));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Store users with rights on prefixes. The rights of user NAME are the permissions of its own role, "user:NAME". The calls block, and need
- * the root role if authentication is enabled.
+ * the root role if authentication is enabled. A call that adds a user or rights, and exceeds a limit of the store, rolls back what it added.
  */
 #ifndef CTL_ADMIN_USERS_H
 #define CTL_ADMIN_USERS_H
@@ -20,7 +20,7 @@ struct user_spec {
     struct slice prefix;  /* a key prefix that ends with '/' (path_to_prefix); empty: grant none */
     bool has_commas;      /* `prefix` is a list of prefixes with commas between them, as in an invitation */
     bool is_read_only;    /* on the prefix */
-    bool is_admin;        /* grant the root role */
+    bool is_admin;        /* grant the root role, instead of other rights */
     const char *group;    /* not NULL: the rights are those of the role "group:GROUP:r:PREFIX" or "group:GROUP:rw:PREFIX" */
 };
 
@@ -30,6 +30,8 @@ enum status user_defer_denial(struct client *c, const char *name, struct error *
 enum status users_finish_denials(struct client *c, struct error *ret_error) MUST_CHECK;
 /* Fails with ST_USER_EXISTS if a new user must not have this name, because the certificates of a removed one would work again. */
 enum status user_check_name(struct client *c, const char *name, struct error *ret_error) MUST_CHECK;
+/* Fails with ST_NAME_TOO_LONG if the store would refuse the name of the user or of its own role. Only a long name costs a request. */
+enum status user_check_length(struct client *c, const struct user_spec *spec, struct error *ret_error) MUST_CHECK;
 /*
  * Creates the user if it is missing, and grants the rights. They replace the user's rights on the same prefix, and add to those on other
  * prefixes. They include the rollout reports of the prefix. Safe to repeat after an interruption.
@@ -61,6 +63,8 @@ enum status role_grant_range(struct client *c, const char *role, struct slice ke
 enum status role_revoke_range(struct client *c, const char *role, struct slice key, struct slice end, struct error *ret_error) MUST_CHECK;
 /* A group has one role for each set of rights that it was invited with. */
 void role_name_for_group(const struct user_spec *spec, struct buf *role);
+/* Fails with ST_NAME_TOO_LONG if raftd would refuse that name. */
+enum status role_check_group_length(const struct user_spec *spec, struct error *ret_error) MUST_CHECK;
 /* Appends the roles of a group, each followed by a NUL. */
 enum status role_list_for_group(struct client *c, const char *group, struct buf *roles, struct error *ret_error) MUST_CHECK;
 

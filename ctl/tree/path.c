@@ -5,6 +5,7 @@
 
 #include "common/cleanup.h"
 #include "common/escape.h"
+#include "common/limits.h"
 #include "fskeys/ns.h"
 
 #define ANCESTOR_OVERHEAD_BYTES 256 /* what an ancestor costs besides its prefix */
@@ -29,10 +30,21 @@ static bool append_components(const char *path, struct buf *key)
     return true;
 }
 
+static bool has_long_name(const char *path)
+{
+    for (struct slice rest = slice_of_text(path); rest.len;)
+        if (slice_cut_at(&rest, '/').len > NAME_BYTES_MAX)
+            return true;
+    return false;
+}
+
 enum status path_to_key(const char *path, struct buf *ret_key, struct error *ret_error)
 {
     buf_clear(ret_key);
     buf_append_byte(ret_key, '/');
+    if (has_long_name(path))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: not a valid PATH; each name between slashes can have at most %u bytes", path,
+                         NAME_BYTES_MAX);
     if (*path != '/' || !append_components(path, ret_key))
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "%s: not a valid PATH; give a key or key prefix such as /app/limit, without . and .. or a view", path);

@@ -144,11 +144,15 @@ static enum status check_records(const struct invite *v, struct registry *regist
     return ST_OK;
 }
 
+static struct user_spec describe_group(const struct invite *v)
+{
+    return (struct user_spec){.group = v->host.name, .prefix = buf_slice(&v->prefix), .has_commas = true, .is_read_only = is_read_only(v)};
+}
+
 /* An invitation without --uses is checked too, because it replaces that of the group. */
 static enum status prepare_group(const struct invite *v, struct client *c, bool has_open_invitation, struct error *ret_error)
 {
-    const struct user_spec spec = {
-        .group = v->host.name, .prefix = buf_slice(&v->prefix), .has_commas = true, .is_read_only = is_read_only(v)};
+    const struct user_spec spec = describe_group(v);
     CLEANUP(machine_group_fini) struct machine_group g = {0};
 
     RETURN_IF_ERROR(machine_group_read(&g, c, spec.group, ret_error));
@@ -320,6 +324,10 @@ static enum status run_invite(struct command_call *call, struct error *ret_error
     CLEANUP(invite_close) struct invite v = {.arguments = *a, .has_prefix = command_has_option(call, "prefix")};
 
     RETURN_IF_ERROR(check_arguments(&v, ret_error));
+    if (a->uses) {
+        const struct user_spec group = describe_group(&v);
+        RETURN_IF_ERROR(role_check_group_length(&group, ret_error));
+    }
     RETURN_IF_ERROR(invite_open(&v, ret_error));
     return invite(&v, ret_error);
 }

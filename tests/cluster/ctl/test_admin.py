@@ -3,6 +3,7 @@
 
 import subprocess
 
+import h2c
 import kv
 import members
 import programs
@@ -99,6 +100,42 @@ def test_a_new_user_does_not_inherit_the_rights_of_a_deleted_one(node):
     node.call("/etcdserverpb.Auth/UserDelete", b"\x0a\x03web")
     ctl("user", "add", "web", "/app", "--no-password")
     assert not [keys for (keys,) in ctl.columns("keys", "user", "list") if "secret" in keys]
+
+
+def test_a_name_that_is_too_long_leaves_no_user(node):
+    ctl = Admin(node)
+    assert "1022 bytes, and the maximum for a user with rights on a PATH is 1019" in ctl.refusal("user", "add", 1022 * "x", "/app")
+    assert "the maximum is 1024" in ctl.refusal("user", "add", 1025 * "x", "--admin")
+    assert "at most 255 bytes" in ctl.refusal("user", "add", "web", "/" + 2000 * "x", status=2)
+    assert not ctl.rows("user", "list")
+    ctl("user", "add", 1019 * "x", "/app", "--no-password")
+    ctl("user", "add", 1024 * "x", "--admin", "--no-password")
+    assert "is 1019" in ctl.refusal("user", "grant", 1024 * "x", "/app")
+
+
+def test_a_group_with_too_many_prefixes_is_refused_at_once():
+    prefixes = [f"--prefix=/services/{i}" for i in range(100)]
+    assert "the maximum for this machine group is 1012" in Admin(None).refusal("invite", "web", "--mount-only", "--uses=2", *prefixes)
+
+
+def test_rights_beyond_the_limit_leave_nothing_behind(node):
+    """A path takes four times its length. The store has space for the right on the files, but not for that on the reports."""
+    ctl, path = Admin(node), 1200 * ("/" + 99 * "x")
+    for i in range(4):
+        ctl("user", "add", f"large{i}", path, "--no-password")
+    ctl("user", "add", "web", "/app", "--no-password")
+    ctl("user", "add", "root", "--admin", "--no-password")
+    node.call("/etcdserverpb.Auth/RoleAdd", field(1, b"group:web:r:/app/"))
+
+    def read_state():
+        roles = h2c.parse(node.call("/etcdserverpb.Auth/RoleList"))[2]
+        rights = {role: h2c.parse(node.call("/etcdserverpb.Auth/RoleGet", field(1, role))).get(2) for role in roles}
+        return ctl.columns("user role", "user", "list"), rights
+
+    before = read_state()
+    for words in "add new --no-password", "add web", "grant web", "grant root", "grant --group web":
+        assert "can take 2 MiB together" in ctl.refusal("user", *words.split(), path[:60_000])
+        assert read_state() == before, words
 
 
 def test_passwords_come_from_a_file_or_standard_input(root, tmp_path):
