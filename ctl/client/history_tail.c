@@ -11,6 +11,7 @@
 
 #define SPARE_EVENTS 100 /* in a window; they cost less than another round trip */
 #define WINDOW_GROWTH 4
+#define SORTED_KEYS_MAX 5000 /* without a filter; a member needs about 15 ms for so many */
 
 struct tail {
     const struct history_query *h;
@@ -51,19 +52,67 @@ static int64_t estimate_from_key(const struct tail *t, const Mvccpb__KeyValue *k
     return kv->mod_revision - (kv->mod_revision - kv->create_revision) / (kv->version - 1) * t->window_events;
 }
 
-/* Gets the start of the window that ends at last_rev. If the member refuses to sort so many keys, the window is the remaining history. */
-static enum status estimate_start(struct tail *t, int64_t last_rev, int64_t *ret_rev, struct error *ret_error)
+static int compare_newest_first(const void *a, const void *b)
 {
-    const struct range_args a = {
-        .key = t->h->from, .end = t->h->end, .rev = last_rev, .limit = count_missing(t), .keys_only = true, .last_changed_first = true};
+    const Mvccpb__KeyValue *x = *(Mvccpb__KeyValue *const *)a, *y = *(Mvccpb__KeyValue *const *)b;
+
+    return order_int64s(&y->mod_revision, &x->mod_revision);
+}
+
+static enum status check_not_compacted(struct tail *t, struct error *ret_error)
+{
     Etcdserverpb__RangeResponse *r = NULL;
-    enum status st = store_view_range(&t->view, &a, &r, ret_error);
-    int64_t rev = t->h->first_rev;
+
+    return store_view_range(&t->view, &(struct range_args){.key = t->h->from, .rev = t->h->first_rev, .count_only = true}, &r, ret_error);
+}
+
+/* Gets the first revision of the query that has not been compacted. */
+static enum status find_oldest(struct tail *t, int64_t *ret_rev, struct error *ret_error)
+{
+    enum status st = check_not_compacted(t, ret_error);
 
     if (st == ST_COMPACTED)
-        return st;
-    for (size_t i = 0; st == ST_OK && i < r->n_kvs; i++)
-        rev = MAX(rev, (int64_t)i + 1 == a.limit ? r->kvs[i]->mod_revision : estimate_from_key(t, r->kvs[i]));
+        return history_find_oldest(t->view.client, t->h->from, t->h->first_rev, ret_rev, ret_error);
+    RETURN_IF_ERROR(st);
+    *ret_rev = t->h->first_rev;
+    return ST_OK;
+}
+
+/*
+ * Gets at least the newest keys at a revision, in any order. Sorting a large range must not cost more than its events, so the member
+ * skips the keys that are older than its history. If it refuses to sort so many, the first keys must do.
+ */
+static enum status read_keys(struct tail *t, int64_t rev, Etcdserverpb__RangeResponse **ret_keys, struct error *ret_error)
+{
+    struct range_args a = {.key = t->h->from, .end = t->h->end, .rev = rev, .limit = count_missing(t) + SPARE_EVENTS, .keys_only = true};
+    enum status st;
+
+    RETURN_IF_ERROR(store_view_range(&t->view, &a, ret_keys, ret_error));
+    if (!(*ret_keys)->more)
+        return ST_OK;
+    if ((*ret_keys)->count > SORTED_KEYS_MAX)
+        RETURN_IF_ERROR(find_oldest(t, &a.min_mod_rev, ret_error));
+    a.limit = count_missing(t);
+    a.last_changed_first = true;
+    st = store_view_range(&t->view, &a, ret_keys, ret_error);
+    return st == ST_ANSWER_TOO_LARGE ? ST_OK : st;
+}
+
+/* Gets the start of the window that ends at last_rev. */
+static enum status estimate_start(struct tail *t, int64_t last_rev, int64_t *ret_rev, struct error *ret_error)
+{
+    Etcdserverpb__RangeResponse *r = NULL;
+    int64_t rev = t->h->first_rev;
+
+    RETURN_IF_ERROR(read_keys(t, last_rev, &r, ret_error));
+    if (r->n_kvs)
+        qsort(r->kvs, r->n_kvs, sizeof(Mvccpb__KeyValue *), compare_newest_first);
+    for (size_t i = 0; i < r->n_kvs; i++) {
+        bool has_enough_keys = (int64_t)i + 1 >= count_missing(t);
+        int64_t start = has_enough_keys ? r->kvs[i]->mod_revision : estimate_from_key(t, r->kvs[i]);
+
+        rev = MAX(rev, start);
+    }
     *ret_rev = MIN(rev, last_rev);
     return ST_OK;
 }
@@ -78,13 +127,6 @@ static enum status read_older_windows(struct tail *t, struct history_query *wind
             t->window_events *= WINDOW_GROWTH;
     }
     return ST_OK;
-}
-
-static enum status check_not_compacted(struct tail *t, struct error *ret_error)
-{
-    Etcdserverpb__RangeResponse *r = NULL;
-
-    return store_view_range(&t->view, &(struct range_args){.key = t->h->from, .rev = t->h->first_rev, .count_only = true}, &r, ret_error);
 }
 
 enum status history_read_tail(const struct history_query *h, int64_t count, struct client *c, int64_t *ret_first_rev,

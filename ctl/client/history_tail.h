@@ -3,8 +3,8 @@
  * Reads the newest events of a range of keys, without its older history. The calls block.
  *
  * A watch only goes forward, so the search reads windows of revisions, the newest first. The first window is the recent past. For each
- * further one, the keys that existed before it show where their changes are. A range that rarely changes thus costs two more requests
- * than its whole history. Keys that were deleted before the first window give no such hint, so the next window can have all their events.
+ * further one, the keys that existed before it show where their changes are. A small range that rarely changes thus costs two more round
+ * trips than its whole history. Keys that were deleted before the first window give no such hint, so one window can have all their events.
  */
 #ifndef CTL_CLIENT_HISTORY_TAIL_H
 #define CTL_CLIENT_HISTORY_TAIL_H

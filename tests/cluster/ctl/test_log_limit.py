@@ -3,6 +3,7 @@
 
 import subprocess
 
+import bulk
 import h2c
 import kv
 import programs
@@ -32,6 +33,12 @@ def log(node, *words):
     return done.stdout.splitlines(), done.stderr
 
 
+def count_bytes(node, *words):
+    with traffic.Meter(node.client_port) as meter:
+        log(meter, *words)
+    return meter.bytes
+
+
 def check_limits(node, limits, *words):
     lines, notes = log(node, *words)
     for limit in limits:
@@ -42,15 +49,21 @@ def test_the_older_history_is_not_read(store):
     put_often(store, b"/old/file", 8 * WINDOW)
     put_often(store, b"/busy/file", 8 * WINDOW)
     kv.delete(store, b"/busy/file")
-
-    def count_bytes(*words):
-        with traffic.Meter(store.client_port) as meter:
-            log(meter, *words)
-        return meter.bytes
-
-    whole = count_bytes("/old")
+    whole = count_bytes(store, "/old")
     for path in "/old", "/old/file", "/busy", "/busy/file":
-        assert count_bytes(path, "--limit=10") < whole / 3, path
+        assert count_bytes(store, path, "--limit=10") < whole / 3, path
+
+
+@pytest.mark.parametrize("files", [300, pytest.param(6000, marks=FULL)])
+def test_the_newest_files_of_a_large_directory_are_found(store, files):
+    bulk.load(store, ((b"/app/%d" % i, b"") for i in range(files)))
+    oldest = put_often(store, b"/app/last", 12 * WINDOW)
+    put_often(store, b"/app/last", 5)
+    put_often(store, b"/other", WINDOW)
+    assert count_bytes(store, "/app", "--limit=10") < count_bytes(store, "/app") / 3
+    check_limits(store, (10,), "/app")
+    store.call(kv.COMPACT, h2c.field(1, oldest))
+    check_limits(store, (3, 10), "/app")
 
 
 def test_a_limit_only_cuts_the_log(store, tmp_path):
