@@ -13,6 +13,7 @@ import kv
 import mounts
 import pytest
 import raftctl
+import scraping
 import servers
 import web
 from conftest import MARKUP, grant, page, put, raftctl_ui
@@ -247,6 +248,19 @@ def test_history_across_deletions_and_compactions(browser, node):
     browser.wait_text("#pane", "This revision was compacted", "Older versions were compacted")
     browser.go("#/activity")
     browser.wait_text("#changes", "/a")
+
+
+def test_the_history_of_a_busy_deleted_key_is_read_from_its_end(browser, node):
+    with node.channel() as channel:
+        last = [kv.put(channel, b"/a", b"value") for _ in range(3000)][-1]
+        kv.delete(channel, b"/a")
+        for _ in range(10):
+            kv.put(channel, b"/other", b"")
+    browser.open(page(node, key_link("/a")))
+    browser.wait_text("#history", "deleted", str(last), str(last - 15), "5 B")
+    browser.click("footer button", "Show older versions")
+    browser.wait_text("#history", str(last - 30))
+    assert sum(scraping.scrape(node.client_port).all("etcd_debugging_mvcc_events_total")) < 100
 
 
 def test_large_values_and_lease_ids(browser, node):

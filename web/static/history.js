@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The history of one key. Older versions are read one by one, back to the key's creation. Only a watch from the oldest revision finds a
-// deleted key, and it makes the member scan its whole history, so it runs only for a missing key or on request.
+// deleted key, and it makes the member scan its whole history, so it runs only for a missing key or on request. For a missing key that
+// had many versions, the watch starts near the deletion.
 import { h, update } from "./dom.js";
 import { formatSize } from "./format.js";
 import { keyRange, parentOf, pathsTo, prefixRange } from "./ranges.js";
@@ -14,6 +15,7 @@ import { card, changeBadge, empty, failure, form, none, origin, table, time } fr
 const PENDING_KEYS_MAX = 100; // the range of a directory also has the keys of subdirectories whose names start with a NUL
 const PAGE_VERSIONS = 15;
 const VERSIONS_MAX = 500; // of those that a watch adds
+const PROBE_FACTOR = 4n; // between the distances at which a missing key is looked for
 // For each state of the list's end: the text, and the label of the button.
 const ENDS = {
   loading: ["Loading…"],
@@ -50,6 +52,15 @@ async function readRollback({ key, revision, author, isByRollback }, signal) {
   return { isByRollback };
 }
 
+// Returns a late version of a missing key that had too many versions to list, with a revision at which it was current. Otherwise null.
+async function findBusyVersion(key, storeRevision, signal) {
+  const probe = async (revision) => ({ ...(await readKey(key, signal, { revision, keysOnly: true })), revision });
+  const probes = [];
+  for (let distance = 1n; storeRevision - distance > VERSIONS_MAX; distance *= PROBE_FACTOR)
+    probes.push(probe(storeRevision - distance).catch(() => null)); // without it, the watch starts earlier
+  return (await Promise.all(probes)).find((found) => found?.record?.version > VERSIONS_MAX) ?? null;
+}
+
 export class History {
   #versions = []; // newest first, without values
   #rollbacks = new Map(); // the results of readRollback, by revision
@@ -84,8 +95,17 @@ export class History {
       this.#follow(current.storeRevision + 1n);
       this.#readOlder();
     } else {
-      this.#replay();
+      this.#findDeleted();
     }
+  }
+
+  async #findDeleted() {
+    const found = await findBusyVersion(this.key, this.storeRevision, this.signal);
+    if (this.signal.aborted) return;
+    if (!found) return this.#replay();
+    this.#add([found.record]);
+    this.#follow(found.revision + 1n);
+    this.#readOlder();
   }
 
   // Marks the revisions that the page shows.
@@ -140,7 +160,7 @@ export class History {
       this.hasGaps = true;
       this.onChange();
     };
-    follow([keyRange(this.key)], firstRevision, { onRecords, onError, onSkip }, this.nextSignal());
+    follow([{ ...keyRange(this.key), options: { keys_only: true } }], firstRevision, { onRecords, onError, onSkip }, this.nextSignal());
   }
 
   #replay() {
