@@ -3,8 +3,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/cleanup.h"
+#include "common/mem.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/holder_cells.h"
 #include "ctl/admin/leases.h"
@@ -14,6 +16,7 @@
 #include "proto/staging.h"
 
 #define ID_DIGITS 16
+#define PAGE_LEASES 512
 
 static struct slice name_of(const Mvccpb__KeyValue *name_key)
 {
@@ -71,19 +74,20 @@ static void add_row(struct table *t, const struct lease_row *row)
 }
 
 /* The holder of a lock, or of a file whose lease has no name key, is the author of that key. */
-static enum status add_key_row(struct store_view *v, struct table *t, struct lease_row row, struct slice key, struct error *ret_error)
+static bool names_holder(struct slice key, const Mvccpb__KeyValue *name_key)
+{
+    return locked_file_of(key).len || !name_key;
+}
+
+static void add_key_row(struct table *t, struct lease_row row, struct slice key, const struct key_set *holders)
 {
     struct slice locked = locked_file_of(key);
-    Etcdserverpb__RangeResponse *r = NULL;
 
-    if (v->is_raftd && (locked.len || !row.name_key))
-        RETURN_IF_ERROR(store_view_range(v, &(struct range_args){.key = key, .keys_only = true, .authors = true}, &r, ret_error));
-    if (r && r->n_kvs)
-        row.holder_key = r->kvs[0];
+    if (key_set_find(holders, key))
+        row.holder_key = key_set_find(holders, key);
     row.kind = locked.len ? "lock" : "file";
     row.key = locked.len ? locked : key;
     add_row(t, &row);
-    return ST_OK;
 }
 
 /* The lease of a directory's records has no holder, and never ends. etcd lists it. */
@@ -92,23 +96,65 @@ static bool holds_only_records(const Etcdserverpb__LeaseTimeToLiveResponse *leas
     return lease->n_keys == 1 && staging_is_records(slice_of_field(lease->keys[0]));
 }
 
-static enum status add_lease(struct store_view *v, struct table *t, int64_t id, const Mvccpb__KeyValue *name_key, struct error *ret_error)
+static bool is_listed(const Etcdserverpb__LeaseTimeToLiveResponse *lease)
 {
-    struct lease_row row = {.name_key = name_key, .holder_key = name_key};
-    size_t cell_count = t->cell_count;
-    bool has_keys = false;
+    return lease->ttl >= 0 && !holds_only_records(lease); /* it may have ended meanwhile */
+}
 
-    RETURN_IF_ERROR(lease_read(v, id, &row.lease, &has_keys, ret_error));
-    if (row.lease->ttl < 0) /* it may have ended meanwhile */
-        return ST_OK;
-    if (holds_only_records(row.lease))
-        return ST_OK;
+/* Reads the keys that name a holder, with their authors. */
+static enum status read_holders(struct store_view *v, const struct lease_info *list, size_t count, const struct key_set *names,
+                                struct key_set *holders, struct error *ret_error)
+{
+    CLEANUP(free_cleanup) struct slice *keys = NULL;
+    size_t key_count = 0, cap = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        const Mvccpb__KeyValue *name_key = find_name_key(names, list[i].id);
+
+        for (size_t k = 0; is_listed(list[i].lease) && k < list[i].lease->n_keys; k++) {
+            struct slice key = slice_of_field(list[i].lease->keys[k]);
+            if (lease_name_is_key(key) || !names_holder(key, name_key))
+                continue;
+            keys = mem_grow(keys, &cap, key_count + 1, sizeof *keys);
+            keys[key_count++] = key;
+        }
+    }
+    holders->rev = v->rev;
+    holders->is_keys_only = holders->has_authors = true;
+    return key_count ? key_set_read_each(holders, v->client, keys, key_count, ret_error) : ST_OK;
+}
+
+static void add_lease(struct table *t, const struct lease_info *info, const Mvccpb__KeyValue *name_key, const struct key_set *holders)
+{
+    struct lease_row row = {.lease = info->lease, .name_key = name_key, .holder_key = name_key};
+    size_t cell_count = t->cell_count;
+
     for (size_t i = 0; i < row.lease->n_keys; i++)
         if (!lease_name_is_key(slice_of_field(row.lease->keys[i])))
-            RETURN_IF_ERROR(add_key_row(v, t, row, slice_of_field(row.lease->keys[i]), ret_error));
-    row.kind = has_keys ? "nothing" : "hidden";
+            add_key_row(t, row, slice_of_field(row.lease->keys[i]), holders);
+    row.kind = info->has_keys ? "nothing" : "hidden";
     if (t->cell_count == cell_count)
         add_row(t, &row);
+}
+
+static enum status add_leases(struct store_view *v, struct table *t, Etcdserverpb__LeaseStatus *const *ids, size_t count,
+                              const struct key_set *names, struct error *ret_error)
+{
+    CLEANUP(store_view_fini) struct store_view page = {0};
+    CLEANUP(key_set_fini) struct key_set holders = {0};
+    struct lease_info list[PAGE_LEASES];
+
+    store_view_init(&page, v->client);
+    page.rev = v->rev;
+    key_set_init(&holders);
+    for (size_t i = 0; i < count; i++)
+        list[i] = (struct lease_info){.id = ids[i]->id};
+    RETURN_IF_ERROR(lease_read_all(&page, list, count, ret_error));
+    if (v->is_raftd)
+        RETURN_IF_ERROR(read_holders(&page, list, count, names, &holders, ret_error));
+    for (size_t i = 0; i < count; i++)
+        if (is_listed(list[i].lease))
+            add_lease(t, &list[i], find_name_key(names, list[i].id), &holders);
     return ST_OK;
 }
 
@@ -136,8 +182,8 @@ static enum status list_leases(struct command_call *call, struct error *ret_erro
     RETURN_IF_ERROR(rpc_call(call->client, RPC_LEASE_LIST, slice_of(NULL, 0), &v.arena, &r, ret_error));
     if (r->n_leases)
         qsort(r->leases, r->n_leases, sizeof(Etcdserverpb__LeaseStatus *), compare_ids);
-    for (size_t i = 0; i < r->n_leases; i++)
-        RETURN_IF_ERROR(add_lease(&v, &t, r->leases[i]->id, find_name_key(&names, r->leases[i]->id), ret_error));
+    for (size_t i = 0; i < r->n_leases; i += PAGE_LEASES)
+        RETURN_IF_ERROR(add_leases(&v, &t, r->leases + i, MIN(r->n_leases - i, PAGE_LEASES), &names, ret_error));
     table_print(&t);
     return ST_OK;
 }

@@ -9,6 +9,14 @@
 enum status lease_read(struct store_view *v, int64_t id, const Etcdserverpb__LeaseTimeToLiveResponse **ret_lease, bool *ret_has_keys,
                        struct error *ret_error) MUST_CHECK;
 
+struct lease_info {
+    int64_t id;
+    const Etcdserverpb__LeaseTimeToLiveResponse *lease;
+    bool has_keys;
+};
+/* Works as lease_read for each entry of the list, in which only the IDs are set. */
+enum status lease_read_all(struct store_view *v, struct lease_info *list, size_t count, struct error *ret_error) MUST_CHECK;
+
 /* Returns the key of the file that a lock key (proto/lock_keys.h) locks, or an empty slice for any other key. */
 struct slice locked_file_of(struct slice key);
 

@@ -193,18 +193,11 @@ static enum status list_users(struct command_call *call, struct error *ret_error
     const struct admin_args *a = call->conf;
     static const struct table_column columns[] = {
         {"USER", "user", false}, {"ROLE", "role", false}, {"ACCESS", "access", false}, {"KEYS", "keys", false}};
-    const Etcdserverpb__AuthUserListResponse *r = NULL;
-    CLEANUP(arena_fini) struct arena arena = {0};
     CLEANUP(table_fini) struct table t = {0};
+    struct user_lister lister = {.table = &t};
 
-    arena_init(&arena);
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
-    RETURN_IF_ERROR(rpc_call(call->client, RPC_USER_LIST, slice_of(NULL, 0), &arena, &r, ret_error));
-    for (size_t i = 0; i < r->n_users; i++) {
-        enum status st = user_list_rights(call->client, r->users[i], add_right, &(struct user_lister){r->users[i], &t}, ret_error);
-        if (st != ST_USER_NOT_FOUND) /* it may have been deleted meanwhile */
-            RETURN_IF_ERROR(st);
-    }
+    RETURN_IF_ERROR(users_list_rights(call->client, &lister.user, add_right, &lister, ret_error));
     table_print(&t);
     return ST_OK;
 }

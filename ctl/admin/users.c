@@ -7,6 +7,7 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/options.h"
+#include "common/order.h"
 #include "common/principal.h"
 #include "common/secret.h"
 #include "ctl/certs/registry.h"
@@ -168,25 +169,27 @@ static enum status call_with_name(struct client *c, enum rpc_method method, cons
     return rpc_call(c, method, buf_slice(&request), arena, ret_response, ret_error);
 }
 
+/* `r` is NULL for the root role, and for a role that was deleted meanwhile. */
+static void report_rights(const char *role, const Etcdserverpb__AuthRoleGetResponse *r, user_right_fn fn, void *arg)
+{
+    if (r ? !r->n_perm : strcmp(role, USER_ADMIN_ROLE) == 0)
+        fn(arg, role, NULL);
+    for (size_t i = 0; r && i < r->n_perm; i++)
+        fn(arg, role, r->perm[i]);
+}
+
 enum status role_list_rights(struct client *c, const char *role, user_right_fn fn, void *arg, struct error *ret_error)
 {
     const Etcdserverpb__AuthRoleGetResponse *r = NULL;
     CLEANUP(arena_fini) struct arena arena = {0};
-    enum status st;
+    enum status st = ST_OK;
 
-    if (strcmp(role, USER_ADMIN_ROLE) == 0) {
-        fn(arg, role, NULL);
-        return ST_OK;
-    }
     arena_init(&arena);
-    st = call_with_name(c, RPC_ROLE_GET, role, &arena, &r, ret_error);
-    if (st == ST_ROLE_NOT_FOUND) /* it was deleted meanwhile */
-        return ST_OK;
-    RETURN_IF_ERROR(st);
-    for (size_t i = 0; i < r->n_perm; i++)
-        fn(arg, role, r->perm[i]);
-    if (!r->n_perm)
-        fn(arg, role, NULL);
+    if (strcmp(role, USER_ADMIN_ROLE) != 0)
+        st = call_with_name(c, RPC_ROLE_GET, role, &arena, &r, ret_error);
+    if (st != ST_OK && st != ST_ROLE_NOT_FOUND)
+        return st;
+    report_rights(role, r, fn, arg);
     return ST_OK;
 }
 
@@ -201,6 +204,86 @@ enum status user_list_rights(struct client *c, const char *name, user_right_fn f
         RETURN_IF_ERROR(role_list_rights(c, r->roles[i], fn, arg, ret_error));
     if (!r->n_roles)
         fn(arg, NULL, NULL);
+    return ST_OK;
+}
+
+/* The responses for a sorted list of users or roles. */
+struct named_reads {
+    struct slice *names;
+    struct rpc_read *reads;
+    size_t count, cap;
+};
+
+static void named_reads_fini(struct named_reads *n)
+{
+    free(n->names);
+    free(n->reads);
+}
+
+static void named_reads_add(struct named_reads *n, const char *name)
+{
+    n->names = mem_grow(n->names, &n->cap, n->count + 1, sizeof *n->names);
+    n->names[n->count++] = slice_of_text(name);
+}
+
+/* Requests each name once. */
+static enum status named_reads_run(struct named_reads *n, struct client *c, enum rpc_method method, enum status not_found,
+                                   struct arena *arena, struct error *ret_error)
+{
+    CLEANUP(buf_fini) struct buf request = {0};
+    size_t count = 0;
+
+    if (!n->count)
+        return ST_OK;
+    qsort(n->names, n->count, sizeof *n->names, order_slices);
+    n->reads = mem_zero(n->count * sizeof *n->reads);
+    for (size_t i = 0; i < n->count; i++) {
+        if (count && slice_equal(n->names[count - 1], n->names[i]))
+            continue;
+        buf_clear(&request);
+        wire_bytes(&request, PB_AUTH_NAME, n->names[i]);
+        n->names[count] = n->names[i];
+        n->reads[count++].request = arena_copy(arena, buf_slice(&request));
+    }
+    n->count = count;
+    return rpc_read_all(c, method, n->reads, count, not_found, arena, ret_error);
+}
+
+/* Returns NULL if the name was not requested, or was deleted meanwhile. */
+static const void *named_reads_find(const struct named_reads *n, const char *name)
+{
+    struct slice wanted = slice_of_text(name);
+    const struct slice *found = n->count ? bsearch(&wanted, n->names, n->count, sizeof wanted, order_slices) : NULL;
+
+    return found ? n->reads[found - n->names].response : NULL;
+}
+
+enum status users_list_rights(struct client *c, const char **current_user, user_right_fn fn, void *arg, struct error *ret_error)
+{
+    const Etcdserverpb__AuthUserListResponse *r = NULL;
+    CLEANUP(named_reads_fini) struct named_reads users = {0}, roles = {0};
+    CLEANUP(arena_fini) struct arena arena = {0};
+
+    arena_init(&arena);
+    RETURN_IF_ERROR(rpc_call(c, RPC_USER_LIST, slice_of(NULL, 0), &arena, &r, ret_error));
+    for (size_t i = 0; i < r->n_users; i++)
+        named_reads_add(&users, r->users[i]);
+    RETURN_IF_ERROR(named_reads_run(&users, c, RPC_USER_GET, ST_USER_NOT_FOUND, &arena, ret_error));
+    for (size_t i = 0; i < r->n_users; i++) {
+        const Etcdserverpb__AuthUserGetResponse *user = named_reads_find(&users, r->users[i]);
+        for (size_t k = 0; user && k < user->n_roles; k++)
+            if (strcmp(user->roles[k], USER_ADMIN_ROLE) != 0)
+                named_reads_add(&roles, user->roles[k]);
+    }
+    RETURN_IF_ERROR(named_reads_run(&roles, c, RPC_ROLE_GET, ST_ROLE_NOT_FOUND, &arena, ret_error));
+    for (size_t i = 0; i < r->n_users; i++) {
+        const Etcdserverpb__AuthUserGetResponse *user = named_reads_find(&users, r->users[i]);
+        *current_user = r->users[i];
+        for (size_t k = 0; user && k < user->n_roles; k++)
+            report_rights(user->roles[k], named_reads_find(&roles, user->roles[k]), fn, arg);
+        if (user && !user->n_roles)
+            fn(arg, NULL, NULL);
+    }
     return ST_OK;
 }
 

@@ -48,6 +48,8 @@ enum status user_grant(struct client *c, const struct user_spec *spec, struct er
 typedef void (*user_right_fn)(void *arg, const char *role, const Authpb__Permission *permission);
 /* Calls fn for each right of the user, who may ask for its own. Fails with ST_USER_NOT_FOUND. */
 enum status user_list_rights(struct client *c, const char *name, user_right_fn fn, void *arg, struct error *ret_error) MUST_CHECK;
+/* Works as user_list_rights for all users. During each call of fn, *current_user is the user's name. */
+enum status users_list_rights(struct client *c, const char **current_user, user_right_fn fn, void *arg, struct error *ret_error) MUST_CHECK;
 enum status user_is_in_group(struct client *c, const struct user_spec *spec, bool *ret_is, struct error *ret_error) MUST_CHECK;
 enum status user_exists(struct client *c, const char *name, bool *ret_exists, struct error *ret_error) MUST_CHECK;
 enum status user_set_password(struct client *c, const char *name, const char *password, struct error *ret_error) MUST_CHECK;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Blocking client for a running cluster. It takes etcdctl's options, as flags or ETCDCTL_* variables, and sends one request at a time.
+ * Blocking client for a running cluster. It takes etcdctl's options, as flags or ETCDCTL_* variables, and waits for each response.
  * Error messages name the endpoint and never contain a password. Passwords on the command line are hidden from ps.
  */
 #ifndef CTL_CLIENT_CLIENT_H

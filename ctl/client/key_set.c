@@ -97,7 +97,8 @@ static enum status read_batch(struct key_set *k, struct client *c, const struct 
     const Etcdserverpb__TxnResponse *r = NULL;
 
     for (size_t i = 0; i < count; i++)
-        txn_range(&request, TXN_THEN, &(struct range_args){.key = list[i], .rev = k->rev, .keys_only = k->is_keys_only});
+        txn_range(&request, TXN_THEN,
+                  &(struct range_args){.key = list[i], .rev = k->rev, .keys_only = k->is_keys_only, .authors = k->has_authors});
     RETURN_IF_ERROR(rpc_call(c, RPC_TXN, buf_slice(&request), &k->arena, &r, ret_error));
     RETURN_IF_ERROR(client_note_read(c, r->header->cluster_id, k->rev ? 0 : r->header->revision, ret_error));
     k->rev = k->rev ? k->rev : r->header->revision;

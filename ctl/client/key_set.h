@@ -19,7 +19,7 @@ struct key_set {
     bool is_keys_only;         /* read no values; set it before the first read */
     bool accepts_digests;      /* key_set_read may return digests instead of values (store_view.h), on etcd only in a large set */
     bool expects_small_values; /* key_set_read starts with a large page */
-    bool has_authors;          /* key_set_read asks for them */
+    bool has_authors;          /* the reads ask for them */
     bool is_raftd;             /* the server is raftd, not etcd */
     struct progress progress;  /* of the running read */
 };

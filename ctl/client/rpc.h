@@ -20,6 +20,16 @@ enum status rpc_send(struct client *c, enum rpc_method method, struct slice requ
  * a large commit can time out on the next write. *repeats starts at 0.
  */
 bool rpc_should_repeat(struct client *c, enum status st, unsigned *repeats);
+
+struct rpc_read {
+    struct slice request;
+    const void *response; /* NULL if it failed */
+    enum status status;
+};
+/* Sends read-only requests of one method, many in each round trip. Stops at the first failure other than `tolerated`. */
+enum status rpc_read_all(struct client *c, enum rpc_method method, struct rpc_read *list, size_t count, enum status tolerated,
+                         struct arena *arena, struct error *ret_error) MUST_CHECK;
+
 /* Fails with ST_LEASE_NOT_FOUND if the lease has already ended. ret_error is NULL if the caller can leave the lease to expire instead. */
 enum status rpc_revoke_lease(struct client *c, int64_t id, struct error *ret_error);
 /* Gets the status of the connected member. Only the numbers in *ret_status are valid. */

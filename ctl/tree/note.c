@@ -2,6 +2,7 @@
 #include "ctl/tree/note.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/cleanup.h"
 #include "common/mem.h"
@@ -12,6 +13,8 @@
 #include "proto/attributes.h"
 #include "proto/attributes.pb-c.h"
 #include "proto/fields.h"
+
+#define STAMPS_AT_ONCE_MAX 32u
 
 struct revision_note {
     int64_t rev; /* must be first, for compare_revisions */
@@ -251,23 +254,37 @@ static int compare_revisions(const void *a, const void *b)
     return (*x > *y) - (*x < *y);
 }
 
+/* Reads the stamps of up to `count` directories, from *directory upward. Sets *directory to the next one, which is empty after the root. */
+static enum status read_stamps(struct history_query query, struct client *c, size_t count, struct slice *directory, struct error *ret_error)
+{
+    struct history_query list[STAMPS_AT_ONCE_MAX];
+    CLEANUP(arena_fini) struct arena arena = {0};
+    CLEANUP(buf_fini) struct buf stamp = {0};
+    size_t used = 0;
+
+    arena_init(&arena);
+    while (used < count && directory->len) {
+        attributes_stamp_key(*directory, &stamp);
+        query.from = arena_copy(&arena, buf_slice(&stamp));
+        list[used++] = query;
+        *directory = directory->len == 1 ? slice_of(NULL, 0) : parent_prefix(*directory);
+    }
+    return history_read_together(list, used, c, ret_error);
+}
+
+/* The batches start small, because a user is often denied the directories near the root. */
 enum status note_history_read_above(struct note_history *h, struct client *c, struct slice key, int64_t first_rev, int64_t last_rev,
                                     struct error *ret_error)
 {
     struct history_query query = {.first_rev = first_rev, .last_rev = last_rev, .needs_values = true, .event_fn = on_event, .arg = h};
-    CLEANUP(buf_fini) struct buf prefix = {0}, stamp = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf prefix = {0};
+    struct slice directory;
+    enum status st = ST_OK;
 
-    buf_append_slice(&prefix, key);
-    if (!slice_ends_with_slash(key))
-        buf_append_byte(&prefix, '/');
-    for (struct slice directory = buf_slice(&prefix);; directory = parent_prefix(directory)) {
-        attributes_stamp_key(directory, &stamp);
-        query.from = buf_slice(&stamp);
-        st = history_read(&query, c, ret_error);
-        if (st != ST_OK || directory.len == 1)
-            break;
-    }
+    key_to_prefix(key, &prefix);
+    directory = buf_slice(&prefix);
+    for (size_t count = 2; st == ST_OK && directory.len; count = MIN(2 * count, STAMPS_AT_ONCE_MAX))
+        st = read_stamps(query, c, count, &directory, ret_error);
     if (h->count)
         qsort(h->list, h->count, sizeof *h->list, compare_revisions);
     return st == ST_PERMISSION_DENIED || st == ST_COMPACTED ? ST_OK : st;
