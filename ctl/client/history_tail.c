@@ -11,7 +11,7 @@
 
 #define SPARE_EVENTS 100 /* in a window; they cost less than another round trip */
 #define WINDOW_GROWTH 4
-#define SORTED_KEYS_MAX 5000 /* without a filter; a member needs about 15 ms for so many */
+#define SORTED_KEYS_MAX 5000 /* even if they are older than the history; a member needs about 15 ms for so many */
 
 struct tail {
     const struct history_query *h;
@@ -78,33 +78,9 @@ static enum status find_oldest(struct tail *t, int64_t *ret_rev, struct error *r
     return ST_OK;
 }
 
-/*
- * Gets at least the newest keys at a revision, in any order. Sorting a large range must not cost more than its events, so the member
- * skips the keys that are older than its history. If it refuses to sort so many, the first keys must do.
- */
-static enum status read_keys(struct tail *t, int64_t rev, Etcdserverpb__RangeResponse **ret_keys, struct error *ret_error)
+/* Returns the latest start of a window that these keys suggest, or `rev` if that is later. */
+static int64_t estimate_from_keys(const struct tail *t, Etcdserverpb__RangeResponse *r, int64_t rev)
 {
-    struct range_args a = {.key = t->h->from, .end = t->h->end, .rev = rev, .limit = count_missing(t) + SPARE_EVENTS, .keys_only = true};
-    enum status st;
-
-    RETURN_IF_ERROR(store_view_range(&t->view, &a, ret_keys, ret_error));
-    if (!(*ret_keys)->more)
-        return ST_OK;
-    if ((*ret_keys)->count > SORTED_KEYS_MAX)
-        RETURN_IF_ERROR(find_oldest(t, &a.min_mod_rev, ret_error));
-    a.limit = count_missing(t);
-    a.last_changed_first = true;
-    st = store_view_range(&t->view, &a, ret_keys, ret_error);
-    return st == ST_ANSWER_TOO_LARGE ? ST_OK : st;
-}
-
-/* Gets the start of the window that ends at last_rev. */
-static enum status estimate_start(struct tail *t, int64_t last_rev, int64_t *ret_rev, struct error *ret_error)
-{
-    Etcdserverpb__RangeResponse *r = NULL;
-    int64_t rev = t->h->first_rev;
-
-    RETURN_IF_ERROR(read_keys(t, last_rev, &r, ret_error));
     if (r->n_kvs)
         qsort(r->kvs, r->n_kvs, sizeof(Mvccpb__KeyValue *), compare_newest_first);
     for (size_t i = 0; i < r->n_kvs; i++) {
@@ -112,6 +88,36 @@ static enum status estimate_start(struct tail *t, int64_t last_rev, int64_t *ret
         int64_t start = has_enough_keys ? r->kvs[i]->mod_revision : estimate_from_key(t, r->kvs[i]);
 
         rev = MAX(rev, start);
+    }
+    return rev;
+}
+
+/*
+ * Gets the start of the window that ends at last_rev. The first page of keys gives an estimate. If there are more keys, the member sorts
+ * those that can improve it: they are newer, and within its history. It may refuse to sort so many.
+ */
+static enum status estimate_start(struct tail *t, int64_t last_rev, int64_t *ret_rev, struct error *ret_error)
+{
+    struct range_args a = {
+        .key = t->h->from, .end = t->h->end, .rev = last_rev, .limit = count_missing(t) + SPARE_EVENTS, .keys_only = true};
+    Etcdserverpb__RangeResponse *r = NULL;
+    int64_t rev, oldest_rev = 0;
+
+    RETURN_IF_ERROR(store_view_range(&t->view, &a, &r, ret_error));
+    rev = estimate_from_keys(t, r, t->h->first_rev);
+    if (r->more) {
+        enum status st;
+
+        if (r->count > SORTED_KEYS_MAX)
+            RETURN_IF_ERROR(find_oldest(t, &oldest_rev, ret_error));
+        a.min_mod_rev = MAX(rev + 1, oldest_rev);
+        a.limit = count_missing(t);
+        a.last_changed_first = true;
+        st = store_view_range(&t->view, &a, &r, ret_error);
+        if (st == ST_OK)
+            rev = estimate_from_keys(t, r, rev);
+        else if (st != ST_ANSWER_TOO_LARGE)
+            return st;
     }
     *ret_rev = MIN(rev, last_rev);
     return ST_OK;
