@@ -24,6 +24,7 @@
 
 #define REVISION_DIGITS_MAX 18
 #define BATCH_BYTES (4u << 20)
+#define FETCH_BYTES (256u << 10) /* of the values in one response, which must cross a slow link within --command-timeout */
 
 struct diff_conf {
     struct client_conf client;
@@ -231,6 +232,7 @@ static enum status print_lines(struct comparison *c, const struct change *ch, co
 static enum status fetch_values(const struct comparison *c, const struct side *s, struct key_set *values)
 {
     struct slice keys[TEXT_DIFF_PAIRS_MAX];
+    size_t count = 0, bytes = 0;
 
     key_set_init(values);
     values->rev = s->rev;
@@ -241,13 +243,18 @@ static enum status fetch_values(const struct comparison *c, const struct side *s
 
         if (!ch->has_lines || !e->kv)
             continue;
+        if (bytes + entry_size(e) > FETCH_BYTES) {
+            RETURN_IF_ERROR(key_set_fetch_values(values, c->client, keys, count, c->error));
+            count = bytes = 0;
+        }
         copy = arena_alloc(&values->arena, sizeof *copy);
         *copy = *e->kv;
         e->kv = copy;
-        keys[values->count] = e->key;
+        keys[count++] = e->key;
+        bytes += entry_size(e);
         key_set_append(values, copy);
     }
-    return key_set_fetch_values(values, c->client, keys, values->count, c->error);
+    return key_set_fetch_values(values, c->client, keys, count, c->error);
 }
 
 static enum status print_batch(struct comparison *c)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """raftctl diff compares a local directory or a revision with another revision."""
 
+import collections
 import os
 import pty
 import shutil
@@ -9,6 +10,7 @@ import subprocess
 import programs
 import pytest
 import raftctl
+import relays
 import servers
 import terminals
 from h2c import field
@@ -132,3 +134,26 @@ def test_without_batches_each_file_is_compared_alone(node, tmp_path, obstacle):
         subprocess.run([*prefix, p, *words], capture_output=True, check=True) for p in (programs.peer("raftctl-e79a464"), program)
     )
     assert (today.stdout, today.stderr) == (released.stdout, released.stderr)
+
+
+class ResponseMeter(relays.Relay):
+    """`sizes` has the bytes of each response, by HTTP/2 stream."""
+
+    def __init__(self, port):
+        self.sizes = collections.Counter()
+        super().__init__(port)
+
+    def _forward_responses(self, client, server):
+        for header, payload in relays.http2_frames(server):
+            self.sizes[header[5:]] += len(payload)
+            client.sendall(header + payload)
+
+
+def test_each_response_is_small_enough_for_a_slow_link(node, tmp_path):
+    """--command-timeout applies to each response, however large it is."""
+    names = [str(i) for i in range(20)]
+    raftctl.run(node, "publish", fill(tmp_path / "old", {name: f"{name}\n" + "a" * 60_000 for name in names}), "/app")
+    with ResponseMeter(node.client_port) as meter:
+        output = raftctl.run(meter, "diff", fill(tmp_path / "new", dict.fromkeys(names, "b")), "/app")
+    assert all(f"\n-{name}\n-{'a' * 60_000}\n" in output for name in names)
+    assert max(meter.sizes.values()) < 300_000
