@@ -7,8 +7,9 @@
 #include "fsd/cache/listed_inodes.h"
 #include "fsd/cache/state.h"
 
-#define CREDIT_PER_OPEN 2u
-#define SCAN_MAX 1024u /* names after the file that are searched for uncached ones */
+#define CREDIT_FACTOR 2u
+#define OVERHEAD_BYTES 100u /* of a file in a response, beside its content */
+#define SCAN_MAX 1024u      /* names after the file that are searched for uncached ones */
 
 /* Returns the loaded listing of the file's directory, or NULL. */
 static struct listing *listing_of(struct fs *fs, const struct view *view, struct slice key, struct ino **ret_dir)
@@ -50,7 +51,18 @@ void readahead_note_open(struct op *op)
     op->ino->is_prefetched = false;
     if (credit->pid != op_pid(op))
         *credit = (struct readahead_credit){.pid = op_pid(op)};
-    credit->files = MIN(credit->files + CREDIT_PER_OPEN, READAHEAD_FILES_MAX);
+    credit->bytes = MIN(credit->bytes + CREDIT_FACTOR * (op->ino->size + OVERHEAD_BYTES), READAHEAD_RESPONSE_BYTES);
+}
+
+/* Charges a file to the credit. Returns false if the credit does not cover it, or if its size is unknown. */
+static bool spend(struct readahead_credit *credit, const struct listing *l, const struct child *c)
+{
+    uint64_t bytes = c->size + OVERHEAD_BYTES;
+
+    if (!l->has_sizes || bytes > credit->bytes)
+        return false;
+    credit->bytes -= bytes;
+    return true;
 }
 
 void readahead_request(struct op *op, const struct view *view, struct slice key)
@@ -64,23 +76,24 @@ void readahead_request(struct op *op, const struct view *view, struct slice key)
     CLEANUP(buf_fini) struct buf next = {0};
     size_t at, scanned = 0;
     bool is_link;
-    unsigned count, requested = 0;
+    unsigned count;
 
     if (!c)
         return;
     at = (size_t)(c - l->children);
     is_link = S_ISLNK(listed_type(fs, dir, l, c));
-    count = is_link ? READAHEAD_FILES_MAX : MAX(l->readahead_count, credit->files);
-    for (; requested < count && scanned < SCAN_MAX && scanned + 1 < l->count; scanned++) {
+    count = is_link ? READAHEAD_FILES_MAX : l->readahead_count;
+    for (unsigned requested = 0; requested < READAHEAD_FILES_MAX && scanned < SCAN_MAX && scanned + 1 < l->count; scanned++) {
         c = &l->children[++at % l->count];
         listed_key(dir, l, c, &next);
         a.key = buf_slice(&next);
         if (!is_wanted(fs, l, c, a.key) || (is_link && !S_ISLNK(listed_type(fs, dir, l, c))))
             continue;
+        if (!spend(credit, l, c) && requested >= count)
+            break;
         txn_range(&op->request, TXN_THEN, &a);
         requested++;
     }
-    credit->files -= MIN(credit->files, requested);
     l->readahead_count = l->readahead_count * 2 + 1 < READAHEAD_FILES_MAX ? l->readahead_count * 2 + 1 : READAHEAD_FILES_MAX;
 }
 
@@ -129,7 +142,7 @@ void readahead_apply(struct op *op, const struct view *view, struct slice key, c
     }
     if (bytes <= READAHEAD_RESPONSE_BYTES)
         return;
-    fs->cache->ahead.credit.files = 0;
+    fs->cache->ahead.credit.bytes = 0;
     l = listing_of(fs, view, key, &dir);
     if (l)
         l->readahead_count /= 4;

@@ -4,8 +4,8 @@
  * request fetches one file, the next two, then four, so reading a single file costs nothing extra. Link targets are short, so
  * reading one fetches the maximum number of other targets at once, and no regular files.
  *
- * In a tree of small directories, that slow start would never end. So each prefetched file that a process opens earns it a credit of two
- * files, which its next request may fetch in any directory. Only the last process that has earned credit keeps it.
+ * In a tree of small directories, that slow start would never end. So each prefetched file that a process opens earns it a credit of
+ * twice that file's bytes, which its next request may fetch in any directory. Only the last process that has earned credit keeps it.
  */
 #ifndef FSD_CACHE_READAHEAD_H
 #define FSD_CACHE_READAHEAD_H

@@ -22,7 +22,7 @@ struct cache_state {
         unsigned next;
         struct readahead_credit {
             int32_t pid;
-            unsigned files;
+            uint64_t bytes;
         } credit;
     } ahead; /* readahead.h */
 };

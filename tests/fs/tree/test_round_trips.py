@@ -40,6 +40,17 @@ def test_idle_rsync_costs_by_directory_and_rm_by_entry(new_mount, keys, tmp_path
     assert keys.all() == {}
 
 
+@on_raftd
+def test_reading_small_files_does_not_prefetch_large_ones_elsewhere(new_mount, keys):
+    keys.put_all(NAMES)
+    for n in range(20):
+        keys.put(b"large/%02d" % n, b"x" * 16_000)
+    mount = new_mount()
+    with counting(mount) as cost:
+        sh("cat d/* large/*00", cwd=mount.path)
+    assert cost["store_received_bytes"] < 3 * 16_000
+
+
 def test_rm_in_a_directory_without_a_marker(new_mount, keys):
     keys.put_all(NAMES)
     assert requests(new_mount(), "cd d && rm *") <= 1.3 * len(NAMES)
