@@ -123,6 +123,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/sized_reply.c fsd/tree/sized_reply.h \
 	fsd/tree/staging.c fsd/tree/staging.h \
 	fsd/tree/tree.c fsd/tree/tree.h \
+	fsd/locks/backlog.c \
 	fsd/locks/fcntl.c \
 	fsd/locks/flock.c \
 	fsd/locks/lock.c fsd/locks/lock.h \

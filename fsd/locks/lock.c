@@ -85,6 +85,7 @@ void lock_cancel_wait(struct lock *l)
     if (l->queue_read)
         grpc_cancel(l->queue_read);
     l->watch = l->queue_read = NULL;
+    backlog_remove(l);
     loop_timer_cancel(l->all->fs->loop, &l->timer);
 }
 
@@ -484,6 +485,7 @@ static void on_request_end(struct op *op)
 
     l->is_busy = false;
     l->base = NULL;
+    backlog_on_request_end(l);
     if (base) {
         base->is_busy = false;
         lock_resume(base);
@@ -761,6 +763,12 @@ static void start_request(struct op *op)
     }
 }
 
+void lock_send_request(struct lock *l)
+{
+    l->is_busy = true;
+    session_ensure(lock_op_new(l, "lock", on_request_end), start_request, fail_request);
+}
+
 void lock_request(struct lock *l)
 {
     lock_cancel_wait(l);
@@ -768,8 +776,6 @@ void lock_request(struct lock *l)
     l->is_extension = false;
     if (!l->may_be_queued)
         l->lease = 0;
-    if (offline_take_request(l))
-        return;
-    l->is_busy = true;
-    session_ensure(lock_op_new(l, "lock", on_request_end), start_request, fail_request);
+    if (!offline_take_request(l) && !backlog_take_request(l))
+        lock_send_request(l);
 }

@@ -25,7 +25,7 @@ struct unlocker {
 
 struct lock {
     struct locks *all;
-    TAILQ_ENTRY(lock) link;
+    TAILQ_ENTRY(lock) link, backlog_link;
     uint64_t owner; /* fcntl(2): the kernel's lock owner; flock(2): a number for the handle */
     bool is_fcntl;  /* false: flock(2) */
     bool is_blocking;
@@ -38,6 +38,7 @@ struct lock {
     int64_t mod_rev;         /* of the key, or MOD_REV_UNKNOWN */
     int64_t alone_rev;       /* a revision at which the queue had no other entry; 0: it had one */
     bool is_busy;            /* an op is working on the key */
+    bool is_in_backlog;      /* LOCK_REQUESTING: the request has yet to be sent (backlog.c) */
     bool may_be_queued;      /* the outcome of the request that creates the key is unknown, so it is repeated with the same key */
     bool needs_whole_queue;  /* an excerpt of the queue (fskeys/wait_queue.h) has not decided the request */
     bool is_stale;           /* the key covers more than is held */
@@ -77,6 +78,9 @@ struct locks {
     bool may_have_strays; /* a restore may have brought back keys of the session, so all of them are suspects */
     bool was_restored;    /* the current verification follows a restore */
     struct loop_timer register_offline;
+    unsigned paced_requests;    /* in flight (backlog.c) */
+    TAILQ_HEAD(, lock) backlog; /* oldest first */
+    struct loop_timer send_backlog;
     bool has_explained_denial; /* a denied shared lock has been logged */
 };
 
@@ -104,6 +108,8 @@ void lock_set_holder(struct lock *l, fuse_req_t req, int32_t process);
 /* Sends op->request, a transaction that writes a lock key, with the lock's holder as its author. */
 void lock_write_key(struct op *op, op_then_fn then);
 void lock_request(struct lock *l);
+/* Sends a request that lock_request() has left in the backlog. */
+void lock_send_request(struct lock *l);
 /* Returns the owner's next held or lost fcntl(2) lock on the handle's file, or NULL. from is NULL for the first one. */
 struct lock *lock_next_of(const struct locks *all, const struct lock *from, const struct fh *fh, uint64_t owner);
 /* Schedules the lock's next step on its only timer, replacing any earlier one. */
@@ -115,6 +121,15 @@ struct grpc_request *lock_request_queue(struct lock *l, grpc_done_fn done);
 void lock_wake_granted(struct fs *fs);
 void lock_cancel_wait(struct lock *l);
 void lock_reply(struct lock *l, int error);
+
+/* ---- backlog.c ---- */
+/* Returns true if the request has joined the backlog, so that it must not be sent now. Otherwise the caller must send it. */
+bool backlog_take_request(struct lock *l);
+/* Does nothing if the lock is not in the backlog. */
+void backlog_remove(struct lock *l);
+/* Schedules backlog_send(), which sends the oldest requests while there is room. */
+void backlog_on_request_end(struct lock *l);
+void backlog_send(void *locks);
 
 /* ---- unlock.c: releasing ---- */
 /* Releases a lock or cancels a request. Callers that still wait get the errno. l may be NULL. */

@@ -115,9 +115,11 @@ void locks_start(struct fs *fs)
     fs->locks->fs = fs;
     TAILQ_INIT(&fs->locks->list);
     TAILQ_INIT(&fs->locks->suspects);
+    TAILQ_INIT(&fs->locks->backlog);
     TAILQ_INIT(&fs->fences->list);
     loop_timer_init(&fs->locks->renew, on_renewal, fs->locks);
     loop_timer_init(&fs->locks->register_offline, offline_register_all, fs->locks);
+    loop_timer_init(&fs->locks->send_backlog, backlog_send, fs->locks);
 }
 
 void locks_release_all(struct fs *fs)
@@ -135,6 +137,7 @@ void locks_stop(struct fs *fs)
 {
     loop_timer_cancel(fs->loop, &fs->locks->renew);
     loop_timer_cancel(fs->loop, &fs->locks->register_offline);
+    loop_timer_cancel(fs->loop, &fs->locks->send_backlog);
     sweep_clear(fs->locks);
     free(fs->locks);
 }

@@ -6,6 +6,7 @@ import contextlib
 import errno
 import fcntl
 import os
+import signal
 import struct
 import subprocess
 import sys
@@ -16,7 +17,9 @@ import kv
 import mounts
 import programs
 import pytest
+import servers
 import tiers
+from call_counts import counting
 from conftest import PATIENT, SHELL_SECONDS, WAIT_SECONDS, refusal, sh, wait_until, write
 from file_calls import is_taken, locked
 from timers import LEASE, wait_blocked
@@ -26,6 +29,7 @@ WAITER_BYTES_MAX = 10_000
 BLOCKED_CALLS_MAX = 16384
 ALL_BYTES = b"0-%d" % (2**63 - 1)
 EXCERPT_ENTRIES = 4
+PACED_REQUESTS_MAX = 16
 
 CROWD = """
 import _thread, fcntl, os, signal, sys
@@ -164,6 +168,26 @@ def crowded(mount, count):
 def test_a_job_runs_beside_more_than_a_thousand_waiters(mount):
     with crowded(mount, 1025):
         assert sh("flock lock echo done", cwd=mount.path).stdout == "done\n"
+
+
+def test_a_crowded_mount_sends_few_requests_at_once(raftd, tmp_path, mount_on, clock):
+    """The member keeps a copy of the queue for each request. The waiters that give up meanwhile must not hold up the others."""
+    with servers.Node(raftd, tmp_path) as node:
+        mount = mount_on(node, clock=clock)
+        with crowded(mount, 1025), contextlib.ExitStack() as stack:
+            files = [stack.enter_context(open(mount.at("lock"), "ab")) for _ in range(3 * PACED_REQUESTS_MAX)]
+            jobs = []
+            with counting(mount) as cost:
+                node.pause()
+                for file in files:
+                    jobs.append(subprocess.Popen(["sh", "-c", "flock 0 && flock -u 0"], stdin=file, start_new_session=True))
+                wait_until("all jobs wait", lambda: mount.counters()["blocked_calls"] == 1025 + len(jobs))
+            for job in jobs[::2]:
+                os.killpg(job.pid, signal.SIGKILL)
+            node.resume()
+            assert [job.wait(WAIT_SECONDS) for job in jobs] == [-signal.SIGKILL, 0] * (len(jobs) // 2)
+        assert cost["store_requests"] < 2 * PACED_REQUESTS_MAX
+        mount.close()
 
 
 @pytest.mark.full
