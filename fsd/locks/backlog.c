@@ -10,9 +10,10 @@
 #define UNPACED_CALLS_MAX 1024u /* with up to this many blocked calls, all requests are sent at once */
 #define PACED_REQUESTS_MAX 16u
 
-static bool is_paced(const struct lock *l)
+static void count_request(struct lock *l)
 {
-    return l->is_blocking && l->ranges.list[0].kind == RANGE_EXCLUSIVE;
+    l->is_paced = true;
+    l->all->paced_requests++;
 }
 
 static bool has_room(const struct locks *all)
@@ -24,10 +25,10 @@ bool backlog_take_request(struct lock *l)
 {
     struct locks *all = l->all;
 
-    if (!is_paced(l))
+    if (!l->is_blocking || l->ranges.list[0].kind != RANGE_EXCLUSIVE)
         return false;
     if (TAILQ_EMPTY(&all->backlog) && has_room(all)) {
-        all->paced_requests++;
+        count_request(l);
         return false;
     }
     TAILQ_INSERT_TAIL(&all->backlog, l, backlog_link);
@@ -46,8 +47,9 @@ void backlog_on_request_end(struct lock *l)
 {
     struct locks *all = l->all;
 
-    if (!is_paced(l))
+    if (!l->is_paced)
         return;
+    l->is_paced = false;
     all->paced_requests--;
     if (!TAILQ_EMPTY(&all->backlog))
         loop_timer_set(all->fs->loop, &all->send_backlog, loop_now_ns(all->fs->loop));
@@ -60,7 +62,7 @@ void backlog_send(void *locks)
 
     while ((l = TAILQ_FIRST(&all->backlog)) && has_room(all)) {
         backlog_remove(l);
-        all->paced_requests++;
+        count_request(l);
         lock_send_request(l);
     }
 }

@@ -39,6 +39,7 @@ struct lock {
     int64_t alone_rev;       /* a revision at which the queue had no other entry; 0: it had one */
     bool is_busy;            /* an op is working on the key */
     bool is_in_backlog;      /* LOCK_REQUESTING: the request has yet to be sent (backlog.c) */
+    bool is_paced;           /* its request is in flight, and counts in locks.paced_requests */
     bool may_be_queued;      /* the outcome of the request that creates the key is unknown, so it is repeated with the same key */
     bool needs_whole_queue;  /* an excerpt of the queue (fskeys/wait_queue.h) has not decided the request */
     bool is_stale;           /* the key covers more than is held */
