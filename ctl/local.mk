@@ -111,10 +111,12 @@ libctl_a_SOURCES = \
 	ctl/config/rollback.c ctl/config/rollback.h \
 	ctl/config/rollback_history.c ctl/config/rollback_history.h \
 	ctl/config/text_diff.c ctl/config/text_diff.h \
+	ctl/admin/auth_requests.c ctl/admin/auth_requests.h \
 	ctl/admin/commands.h \
 	ctl/admin/du.c \
 	ctl/admin/embedded.c ctl/admin/embedded.h \
 	ctl/admin/embedded_commands.c \
+	ctl/admin/grants.c ctl/admin/grants.h \
 	ctl/admin/holder_cells.c ctl/admin/holder_cells.h \
 	ctl/admin/lease_commands.c \
 	ctl/admin/leases.c ctl/admin/leases.h \

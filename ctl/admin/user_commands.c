@@ -5,6 +5,7 @@
 #include "common/cleanup.h"
 #include "common/secret.h"
 #include "ctl/admin/commands.h"
+#include "ctl/admin/grants.h"
 #include "ctl/admin/new_password.h"
 #include "ctl/admin/removal.h"
 #include "ctl/admin/runner.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Store users with rights on prefixes. The rights of user NAME are the permissions of its own role, "user:NAME". The calls block, and need
- * the root role if authentication is enabled. A call that adds a user or rights, and exceeds a limit of the store, rolls back what it added.
+ * the root role if authentication is enabled. grants.h adds users and rights.
  */
 #ifndef CTL_ADMIN_USERS_H
 #define CTL_ADMIN_USERS_H
@@ -30,20 +30,6 @@ enum status user_defer_denial(struct client *c, const char *name, struct error *
 enum status users_finish_denials(struct client *c, struct error *ret_error) MUST_CHECK;
 /* Fails with ST_USER_EXISTS if a new user must not have this name, because the certificates of a removed one would work again. */
 enum status user_check_name(struct client *c, const char *name, struct error *ret_error) MUST_CHECK;
-/* Fails with ST_NAME_TOO_LONG if the store would refuse the name of the user or of its own role. Only a long name costs a request. */
-enum status user_check_length(struct client *c, const struct user_spec *spec, struct error *ret_error) MUST_CHECK;
-/*
- * Creates the user if it is missing, and grants the rights. They replace the user's rights on the same prefix, and add to those on other
- * prefixes. They include the rollout reports of the prefix. Safe to repeat after an interruption.
- */
-enum status user_ensure(struct client *c, const struct user_spec *spec, struct error *ret_error) MUST_CHECK;
-/* Creates the role of a group, and adds the rights on a list of prefixes. user_ensure does not change that role. Ignores spec->name. */
-enum status user_ensure_group(struct client *c, const struct user_spec *spec, struct error *ret_error) MUST_CHECK;
-/*
- * Adds rights on spec->prefix to those of the user spec->name or, if it is set, to every role of spec->group. Takes no right away. Fails
- * with ST_USER_NOT_FOUND if there is no such user or group.
- */
-enum status user_grant(struct client *c, const struct user_spec *spec, struct error *ret_error) MUST_CHECK;
 /* `role` is NULL for a user without a role, and `permission` for a role without one, such as the root role. */
 typedef void (*user_right_fn)(void *arg, const char *role, const Authpb__Permission *permission);
 /* Calls fn for each right of the user, who may ask for its own. Fails with ST_USER_NOT_FOUND. */
@@ -51,6 +37,8 @@ enum status user_list_rights(struct client *c, const char *name, user_right_fn f
 /* Works as user_list_rights for all users. During each call of fn, *current_user is the user's name. */
 enum status users_list_rights(struct client *c, const char **current_user, user_right_fn fn, void *arg, struct error *ret_error) MUST_CHECK;
 enum status user_is_in_group(struct client *c, const struct user_spec *spec, bool *ret_is, struct error *ret_error) MUST_CHECK;
+/* Returns st. If that is ST_USER_NOT_FOUND, the error names the user. */
+enum status user_explain_missing(enum status st, const char *name, struct error *ret_error) MUST_CHECK;
 enum status user_exists(struct client *c, const char *name, bool *ret_exists, struct error *ret_error) MUST_CHECK;
 enum status user_set_password(struct client *c, const char *name, const char *password, struct error *ret_error) MUST_CHECK;
 /* Deletes the user and its own role. Fails with ST_USER_NOT_FOUND. */

@@ -5,6 +5,7 @@
 
 #include "common/cleanup.h"
 #include "common/options.h"
+#include "ctl/admin/grants.h"
 #include "ctl/setup/cluster/rights_list.h"
 #include "ctl/tree/path.h"
 

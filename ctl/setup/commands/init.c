@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/cleanup.h"
+#include "ctl/admin/grants.h"
 #include "ctl/admin/users.h"
 #include "ctl/data/restore.h"
 #include "ctl/rollout/plan/keep_lease.h"

@@ -6,6 +6,7 @@
 #include "common/crc32c.h"
 #include "common/log.h"
 #include "common/units.h"
+#include "ctl/admin/grants.h"
 #include "ctl/admin/users.h"
 #include "ctl/certs/applicant.h"
 #include "ctl/certs/convergence.h"
