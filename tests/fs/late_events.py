@@ -46,18 +46,26 @@ class LateResponse(gateway.Gateway):
         self.is_released, self._stream = threading.Event(), None
         super().__init__(server_port)
 
+    def _holds(self, stream):
+        return stream >= self._stream
+
     def _frames(self, sock):
         is_response, held = sock.getpeername()[1] == self.server_port, []
         for head, payload in super()._frames(sock):
             if not is_response and b"late" in payload:
                 self._stream = head[5:]
-            is_held = is_response and self._stream and head[5:] >= self._stream
+            is_held = is_response and self._stream and self._holds(head[5:])
             if is_held:
                 held.append((head, payload))
             else:
                 yield head, payload
             while held and self.is_released.is_set():
                 yield held.pop(0)
+
+
+class OneLateResponse(LateResponse):
+    def _holds(self, stream):
+        return stream == self._stream
 
 
 @pytest.fixture

@@ -9,9 +9,9 @@ import os
 import pytest
 import servers
 from call_counts import CountingProxy
-from conftest import Keys, read, sh
+from conftest import Keys, read, sh, wait_until, write
 from file_calls import exchange
-from late_events import compact, keys, opened, other, proxy  # noqa: F401
+from late_events import OneLateResponse, compact, keys, opened, other, proxy  # noqa: F401
 
 
 def test_a_file_whose_deletion_was_compacted_is_gone(proxy, mount_on, keys):
@@ -167,3 +167,21 @@ def test_a_cached_listing_brings_no_deleted_file_back(proxy, mount_on, keys):
         assert not os.path.exists(mount.linearizable("f"))
         with pytest.raises(FileNotFoundError):
             os.chmod(mount.at("f"), 0o600)
+
+
+def test_a_new_file_that_is_deleted_before_the_response_to_its_creation_is_not_listed(alone, mount_on, keys):
+    with OneLateResponse(alone.client_port) as link, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        mount = mount_on(link)
+        mount.wait_idle()
+        with open(mount.at(".watch/f"), "rb") as events:
+            writing = pool.submit(write, mount.at("f"), b"late")
+            events.readline()
+            keys.delete(b"f")
+            events.readline()
+        wait_until("the kernel has the invalidation", lambda: not mount.pending() & {"watch", "invalidations"})
+        assert os.listdir(mount.path) == ["f"]  # its creation has not ended
+        link.is_released.set()
+        wait_until("the write has ended", lambda: mount.pending() is not None and writing.done())  # a response releases the held one
+        writing.result()
+        mount.wait_idle()
+        assert os.listdir(mount.path) == []
