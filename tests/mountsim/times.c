@@ -52,11 +52,14 @@ void times_judge(enum path p, struct moment begun, const struct version *oldest,
 {
     struct sighting *s = &sightings[p];
     const struct version *change;
+    int64_t replaced_rev;
 
     if (mtime_ns != s->mtime_ns || s->ended_rev < history_restore_rev()) {
         *s = (struct sighting){mtime_ns, world.now_ns, history_revision()};
         return;
     }
+    if (history_count_replacements(p, oldest->rev, &replaced_rev)) /* the answer may be that of another directory */
+        return;
     change = find_change(p, oldest, s->ended_rev);
     if (change && begun.ns > s->ended_ns && !is_unreachable_root(p, begun))
         world_alarm("time: /%s has the time that it had at revision %d, although revision %d has changed it", path_rows[p].path,
