@@ -157,6 +157,14 @@ static bool may_search(const struct op *op, const struct stat *dir)
            process_has_capability(op_pid(op), CAP_DAC_OVERRIDE, dir->st_uid);
 }
 
+bool caller_may_search(struct op *op, struct ino *dir)
+{
+    struct stat attr;
+
+    state_fill_attr(op->fs, dir, &attr);
+    return may_search(op, &attr);
+}
+
 static bool takes_access(const struct op *op, const struct stat *before, const struct stat *after)
 {
     if (before->st_mode == after->st_mode && before->st_uid == after->st_uid && before->st_gid == after->st_gid)

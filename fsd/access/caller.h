@@ -14,6 +14,7 @@ void caller_read_user(fuse_req_t req, struct local_user *ret_user);
 
 /* Returns whether the file's modes let the caller open it with these flags. */
 bool caller_may_open(struct op *op, struct ino *file, int flags);
+bool caller_may_search(struct op *op, struct ino *dir);
 /*
  * Checks an open of op->ino that the kernel has allowed, perhaps against the modes from before a change. If it returns false, the op has
  * failed or will fail.

@@ -76,6 +76,7 @@ struct op_wait {
 struct op_resolving {
     struct buf name;    /* the component */
     uint64_t name_hash; /* of a lookup (tell.h) */
+    uint64_t notice;    /* of a getattr: the last one about its inode when it began */
     op_go_fn named;     /* op_take_name */
     void (*found)(struct op *op, struct ino *i);
 };

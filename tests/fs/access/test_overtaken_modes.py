@@ -2,11 +2,13 @@
 """A file has its own mode, in whatever order the mount gets responses and events."""
 
 import concurrent.futures
+import contextlib
 import os
 
 import pytest
 from access.half_watch import HalfWatch
 from access.local_users import run_as_user
+from call_counts import CountingProxy
 from conftest import read, sh, wait_until, write
 from late_events import LateResponse
 
@@ -78,3 +80,42 @@ def test_an_open_is_refused_if_the_new_mode_equals_one_that_a_deleted_file_has_l
         link.passes = "nothing"
         sh("chmod 600 f; echo secret >f", cwd=there.path)
         assert "secret" not in run_as_user(mount, "cat f")
+
+
+@pytest.fixture
+def read_during_write(store, there, keys, mount_on, clock):
+    """
+    Yields a function that changes the mode of a path, and returns what another user then reads from d/f. That file is written while the
+    kernel checks the mode. The kernel ignores attributes that an invalidation has overtaken, and checks those that it had before.
+    """
+
+    def run(setup, directory, name, mode):
+        sh(setup, cwd=there.path)
+        mount.wait_idle()
+        os.stat(mount.at(directory + name))
+        keys.delete_attributes(directory.encode(), name.encode())  # the mount then has to ask the store for the mode
+        if mode:
+            os.chmod(there.linearizable(directory + name), mode)
+        mount.wait_idle()
+        with link.holding(containing=b"/d/") as wait_held:
+            reading = pool.submit(run_as_user, mount, "cat d/f")
+            wait_held()
+            sh("echo secret >d/f", cwd=there.path)
+            wait_until("the kernel has the invalidation", lambda: not mount.pending() & {"watch", "invalidations"})
+        return reading.result()
+
+    with contextlib.closing(CountingProxy(store.leader().client_port, clock)) as link, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        mount = mount_on(None, "allow_other", source=link.url)
+        yield run
+
+
+def test_a_directory_stays_private_although_it_changes_during_the_check(read_during_write):
+    assert read_during_write("mkdir -m 775 d", "", "d/", 0o700) == "cat: d/f: Permission denied\n"
+
+
+def test_a_directory_stays_public_although_it_changes_during_the_check(read_during_write):
+    assert read_during_write("mkdir -m 700 d", "", "d/", None) == "secret\n"
+
+
+def test_a_file_stays_public_although_it_changes_during_the_check(read_during_write):
+    assert read_during_write("mkdir d; umask 77; touch d/f", "d/", "f", None) == "secret\n"
