@@ -358,10 +358,18 @@ static bool follows_local_rename(const struct reading *r, int error, struct fact
     return false;
 }
 
+static const struct writing *find_ended_rename(enum path p)
+{
+    for (const struct writing *w = NULL; (w = journal_next(w, 0));)
+        if (w->kind == WRITING_RENAME && w->paths & path_bit(p) && w->ended_rev)
+            return w;
+    return NULL;
+}
+
 /* A rename takes the kernel's cache along, which may lack changes that another client had made at the source. */
 static bool is_from_source(const struct reading *r, int error, struct facts answer)
 {
-    const struct writing *last = journal_find_rename(r->path, 0);
+    const struct writing *last = find_ended_rename(r->path);
     enum path p = r->path;
 
     if (!last || later_of(r->held_rev, r->written_rev) > last->ended_rev)
