@@ -84,11 +84,18 @@ static struct option_table make_table(const struct command *c, size_t parsed_off
     return table;
 }
 
-static enum status connect_and_run(const struct command *c, struct command_call *call, struct error *ret_error)
+static enum status connect_and_run(const struct command *c, struct command_call *call, bool has_default_path, struct error *ret_error)
 {
-    if (c->kind == COMMAND_CONNECTED)
-        RETURN_IF_ERROR(client_open(call->client, call->conf, ret_error));
-    return c->run_fn(call, ret_error);
+    enum status st;
+
+    if (c->kind != COMMAND_CONNECTED)
+        return c->run_fn(call, ret_error);
+    RETURN_IF_ERROR(client_open(call->client, call->conf, ret_error));
+    st = c->run_fn(call, ret_error);
+    if (st == ST_PERMISSION_DENIED && has_default_path)
+        error_set(ret_error, st, "permission denied: the default PATH is /; give a directory that this user may read: raftctl %s %s",
+                  c->name, c->arguments);
+    return st;
 }
 
 static enum status run_parsed(const struct command *c, const char *const *words, struct command_call *call, struct error *ret_error)
@@ -114,10 +121,7 @@ static enum status run_parsed(const struct command *c, const char *const *words,
         return error_set(ret_error, ST_PERMISSION_DENIED, "this command uses the machine's keys and services; run it as root");
     if (c->kind == COMMAND_SETUP)
         setvbuf(stdout, NULL, _IOLBF, 0); /* so that each step appears at once, even through ssh */
-    st = connect_and_run(c, call, ret_error);
-    if (st == ST_PERMISSION_DENIED && c->kind == COMMAND_CONNECTED && s.path_position && !count)
-        error_set(ret_error, st, "permission denied: the default PATH is /; give a directory that this user may read: raftctl %s %s",
-                  c->name, c->arguments);
+    st = connect_and_run(c, call, s.path_position && !count, ret_error);
     client_close(call->client);
     return st;
 }

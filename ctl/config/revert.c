@@ -509,15 +509,21 @@ static enum status parse_revision(const char *text, int64_t *ret_rev, struct err
     return ST_OK;
 }
 
-/* The command line is wrong in any case, so the store gets little time, and its errors are not reported. */
+/* The command line is wrong in any case, so the store gets little time, and only a denial is reported. */
 static bool advise_from_store(struct command_call *call, struct slice key, struct buf *out)
 {
     struct client_conf *conf = &((struct revert_conf *)call->conf)->client;
-    struct error ignored;
+    struct error why;
+    enum status st;
 
     conf->timeout_ns = last_save_timeout_ns(conf);
     conf->counts_silence = false;
-    if (client_open(call->client, conf, &ignored) != ST_OK || !client_await_connection(call->client, conf->timeout_ns))
+    st = client_open(call->client, conf, &why);
+    if (st == ST_PERMISSION_DENIED) {
+        buf_printf(out, "its changes cannot be read: %s", why.text);
+        return true;
+    }
+    if (st != ST_OK || !client_await_connection(call->client, conf->timeout_ns))
         return false;
     return last_save_advise(call->client, key, out) || last_change_advise(call->client, key, out);
 }

@@ -211,7 +211,8 @@ def test_mistakes_are_explained(machines):
     assert "is not a user" in refusal(a, "raftctl status --cert nobody.pem --key nobody.key", 3)
     assert "No such file" in refusal(a, "raftctl join missing")
     assert "run it as root" in refusal(a, f"{AS_NOBODY} raftctl invite b 10.0.0.2")
-    assert "root.key: only root may use" in refusal(a, f"{AS_NOBODY} raftctl log /")
+    for arguments, status in ("log /", 1), ("ls", 1), ("du", 1), ("locks", 1), ("revert /app", 2):
+        assert "root.key: only root may use" in refusal(a, f"{AS_NOBODY} raftctl {arguments}", status)
     assert "usage" in a.run(f"{AS_NOBODY} raftctl log --help")
 
     a.run("sed -i '1s/^/\\xef\\xbb\\xbf/; s/$/ \\r/' /etc/raftfs/raftctl.env\nraftctl log /")
