@@ -173,7 +173,7 @@ static void on_state(void *arg, bool connected, unsigned endpoint)
     url_format(&grpc_channel_endpoints(fs->channel, &count, &current)[endpoint], fs->endpoint, sizeof fs->endpoint);
     if (connected)
         log_info("mount.connected", "connected to the store endpoint=%s", fs->endpoint);
-    else
+    else if (!failover_has_returned(m->failover, grpc_channel_counters(fs->channel)->connections))
         log_warning("mount.connection_lost", "lost the connection to the store; serving cached data while reconnecting next=%s",
                     fs->endpoint);
     history_on_connection(fs, connected);

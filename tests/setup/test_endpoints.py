@@ -71,6 +71,22 @@ def test_clients_leave_a_stopped_or_isolated_local_member_and_return(machines):
         wait_for_connections(a, LOCAL)
 
 
+def test_a_mount_returns_to_its_member_without_a_warning(machines):
+    install(machines, "ad")
+    machines["a"].run("raftctl init\nraftctl put /app/limit 1\nraftctl invite d 10.0.0.4 --replica | ssh d raftctl join --no-mount")
+    d = machines["d"]
+    wait_for_endpoints(d, LOCAL, "10.0.0.1")
+    access = "follow_members,cacert=/etc/raftfs/ca.pem,cert=/etc/raftfs/mount.pem,key=/etc/raftfs/mount.key"
+    d.run(f"systemctl stop raftd\nmkdir mnt\nraftfs -f -o {access} https://{LOCAL}:2379 mnt 2>mount.log &")
+    wait_for(d, "grep -x 1 mnt/app/limit")
+    d.run("systemctl start raftd")
+    wait_for_connections(d, LOCAL)
+    assert "connection_lost" not in d.run("cat mnt/.linearizable/app/limit mount.log")
+    d.run("systemctl stop raftd")
+    wait_for(d, "grep connection_lost mount.log")
+    d.run("umount mnt")
+
+
 @pytest.fixture
 def site(machines):
     """The machine d, with a replica of the voter a, a mount and a sync. Its clients have the default timeouts."""
