@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/array.h"
+#include "common/log.h"
 #include "common/mem.h"
 #include "common/suggest.h"
 #include "ctl/admin/commands.h"
@@ -311,6 +312,7 @@ int main(int argc, char **argv)
     int exit_status = EXIT_SUCCESS;
     enum status st;
 
+    log_init("raftctl");
     signal(SIGCHLD, SIG_DFL); /* an inherited SIG_IGN would discard the exit status of every child */
     st = run(argc, argv, &exit_status, &error);
     if (st == ST_OK)

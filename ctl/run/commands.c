@@ -133,7 +133,6 @@ static enum status supervise(struct command_call *call, struct error *ret_error)
         return error_set(ret_error, ST_IO, "the services need /proc; mount it");
     RETURN_IF_ERROR(reset_descriptors(ret_error));
     RETURN_IF_ERROR(open_supervisor(&s, ret_error));
-    log_init("raftctl");
     log_info("run.ready", "ready for raftctl init, join and service");
     for (;;) {
         int64_t deadline_ns = services_advance(&s.services);

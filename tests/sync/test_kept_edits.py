@@ -140,7 +140,8 @@ def test_many_edits_take_few_lines(publish, synced):
     host.update()
     for name in files:
         (host.dir / name).write_text(name)
-    assert host.run().stderr.count("sync.edit_kept") == 11 and host.kept() == sorted(files)
+    log = host.run().stderr
+    assert log.count("sync.edit_kept") == log.count("Z raftctl warning sync: ") == 11 and host.kept() == sorted(files)
 
 
 @each_mode("exchange", "in-place")

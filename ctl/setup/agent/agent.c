@@ -250,8 +250,6 @@ _Noreturn void agent_run(unsigned duties)
 {
     struct agent a = {.duties = duties, .rng = {rng_seed_from_system()}};
 
-    if (duties & AGENT_ENDPOINTS) /* otherwise this is a thread of the signer, which has done that */
-        log_init("raftctl");
     for (;;) {
         bool may_report;
         notice_events(&a);

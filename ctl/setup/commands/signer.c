@@ -67,7 +67,6 @@ static enum status run_signer(struct command_call *call, struct error *ret_error
     RETURN_IF_ERROR(socket_ban_start(ret_error));
     RETURN_IF_ERROR(authority_check_held(ret_error));
     INVARIANT(prctl(PR_SET_DUMPABLE, 0) == 0); /* the agent has the same user, and could otherwise reach the key through /proc */
-    log_init("raftctl");
     error = pthread_create(&thread, NULL, renew_own_certificates, NULL);
     if (error)
         return error_set(ret_error, ST_IO, "cannot start a thread: %s", strerror(error));

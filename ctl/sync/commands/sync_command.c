@@ -14,7 +14,6 @@
 #include "common/cleanup.h"
 #include "common/decimal.h"
 #include "common/escape.h"
-#include "common/log.h"
 #include "common/mem.h"
 #include "ctl/sync/follow/follow.h"
 #include "ctl/sync/switch/install.h"
@@ -159,7 +158,6 @@ static enum status sync_forever(const struct sync_conf *conf, const char *host, 
     }
     options.file_host = slice_of(buf_text(&file_host), buf_len(&file_host) < NAME_LEN_MAX ? buf_len(&file_host) : NAME_LEN_MAX);
     reporter_identify(&reporter, u->mirror->state_fd);
-    log_init("raftctl");
     return follow(&options, ret_error);
 }
 
