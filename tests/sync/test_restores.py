@@ -397,6 +397,7 @@ def test_a_change_of_one_file_reaches_the_hosts_of_the_others_and_keeps_modes_an
     with restored(host.process):
         create_keep_lease(node)
     host.wait_logged("keeps its files")
+    assert "--edits" not in host.log()
     (source / "limit").write_text("3")
     assert ": 1 change" in raftctl.run(node, "publish", source, "/app", "--wait", ROOT)
     assert syncing.describe(host.dir) == syncing.describe(source / "db")

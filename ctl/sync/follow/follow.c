@@ -315,7 +315,7 @@ static void log_rejection(struct follower *f)
     struct slice prefix = update_prefix(f->updater);
     CLEANUP(buf_fini) struct buf advice = {0};
 
-    if (!candidate_of(f)) {
+    if (!candidate_of(f) && !f->update.keeps_own_files) {
         buf_append_text(&advice, " advice=\"if an edit is the cause, run raftctl undo ");
         key_to_shell_path(prefix_without_slash(prefix), &advice);
         buf_append_text(&advice, " --edits\"");
