@@ -533,6 +533,16 @@ def follow_guide(heading, machines):
                 named[name].run(re.sub(r"(.*)# fails", r"if \1; then false; fi", script))
 
 
+def publish_after_the_restore(publisher, hosts):
+    """The backup has the limit 1. The hosts keep the later limit 2 until the guide's command publishes their directory."""
+    publisher.wait_for(f"test $(raftctl rollout /app | grep -c 'keeps its files') = {len(hosts)}")
+    for host in hosts:
+        host.wait_for("grep -x 1 /mnt/raftfs/app/limit")
+        assert host.run("cat /etc/app/limit") == "2"
+    command = re.search(r"^raftctl publish .*", (SOURCE / "doc/guide/backup.md").read_text(), re.MULTILINE)[0]
+    publisher.run(f"mkdir app\necho 1 >app/limit\n{command.replace('/web', '/app')} --soak 1s")
+
+
 def test_the_recovery_guide_brings_every_kind_of_machine_back(shared, tmp_path):
     with containers.machines("abcde", tmp_path, shared) as made:
         a, b, c, d, e = made
@@ -548,6 +558,8 @@ def test_the_recovery_guide_brings_every_kind_of_machine_back(shared, tmp_path):
 
         for heading in ("Lost quorum", "Restore from a backup"):
             follow_guide(heading, made)
+            if heading == "Restore from a backup":
+                publish_after_the_restore(a, made[1:])
             wait_for_limit(made[1:], 1)
             a.run("raftctl put /app/limit 2")
             wait_for_limit(made[1:], 2)
