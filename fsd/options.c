@@ -465,14 +465,23 @@ static enum status parse_endpoints(struct mount_conf *c, struct error *ret_error
     return st;
 }
 
-/* An endpoint that has a slash has a colon before it, after its scheme. */
+static bool names_endpoints(const char *source)
+{
+    struct url urls[ENDPOINTS_MAX];
+    unsigned count;
+    struct error ignored;
+
+    return url_parse_list(source, urls, ENDPOINTS_MAX, &count, &ignored) == ST_OK;
+}
+
+/* An endpoint that has a slash has a colon before it, after its scheme. A file in the working directory must not replace a cluster. */
 static bool names_backup(const char *source)
 {
     struct stat s;
 
     if (source[strcspn(source, "/:")] == '/')
         return true;
-    return stat(source, &s) == 0 && S_ISREG(s.st_mode);
+    return !names_endpoints(source) && stat(source, &s) == 0 && S_ISREG(s.st_mode);
 }
 
 /* The backup's users do not apply, so nothing would keep other local users from its secrets. */

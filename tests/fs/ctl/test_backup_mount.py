@@ -148,6 +148,18 @@ def test_a_refusal_names_its_cause_and_leaves_nothing(raftfs, backup, scratch, t
     assert not os.listdir(scratch) and not os.path.ismount(tmp_path / "mnt")
 
 
+def test_a_file_named_like_the_endpoint_does_not_replace_the_cluster(raftd, raftfs, backup, scratch, tmp_path, monkeypatch):
+    with servers.Cluster(raftd, 1, tmp_path) as (node,):
+        endpoint = node.client_url.removeprefix("http://")
+        raftctl.run(node, "put", "/live", "1")
+        monkeypatch.chdir(tmp_path)
+        backup.rename(endpoint)
+        with mounted(raftfs, endpoint, scratch) as mount:
+            assert read(mount.at("live")) == b"1"
+    with mounted(raftfs, f"./{endpoint}", scratch) as mount:
+        assert "published" in os.listdir(mount.path)
+
+
 def test_a_mistyped_path_with_a_time_in_it_is_no_endpoint(raftfs, scratch, tmp_path):
     assert "cannot read the backup: No such file" in attempt(raftfs, scratch, tmp_path / "backup-02:30:00", tmp_path).stderr
 
