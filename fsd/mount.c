@@ -427,6 +427,7 @@ static void close_session(struct mount *m, struct guard *guard)
     commit_timer_flush(fs);
     loop_timer_cancel(fs->loop, &m->end);
     fs_close_handles(fs);
+    op_drop_all(fs); /* closing a hold file starts to revoke its lease, but the loop has ended, and the holder may still run */
     history_stop(fs);
     notify_kernel_end();
     fuse_session_unmount(fs->session);

@@ -251,13 +251,18 @@ void op_abort_all(struct fs *fs)
     }
 }
 
+void op_drop_all(struct fs *fs)
+{
+    while (!TAILQ_EMPTY(&fs->ops->all))
+        op_fail(TAILQ_FIRST(&fs->ops->all), ETIMEDOUT);
+}
+
 void op_force_abort_all(void *arg)
 {
     struct fs *fs = arg;
 
     log_error("mount.writes_abandoned", "unmounting with uncommitted changes; check the files written last changes=%u", fs->ops->count);
-    while (!TAILQ_EMPTY(&fs->ops->all))
-        op_fail(TAILQ_FIRST(&fs->ops->all), ETIMEDOUT);
+    op_drop_all(fs);
 }
 
 static void hold_instead(struct op *op, struct ino **held, struct ino *i)

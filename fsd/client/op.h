@@ -202,6 +202,7 @@ void op_end(struct op *op); /* frees an op that has replied */
 int64_t op_expiry_ns(const struct op *op);
 void op_abort_all(struct fs *fs);  /* at unmount: ends the ops that the kernel waits for */
 void op_force_abort_all(void *fs); /* also ends background ops */
+void op_drop_all(struct fs *fs);   /* ends all ops, and logs nothing */
 void op_set_ino(struct op *op, struct ino *i);
 void op_set_parent(struct op *op, struct ino *i);
 void op_set_directory(struct op *op, struct ino *i); /* accepts NULL */

@@ -172,6 +172,20 @@ def test_a_revocation_survives_a_member_failure(store, mount_on, clock):
     wait_until("it is gone", lambda: not os.path.exists(path))
 
 
+def test_a_mount_stops_cleanly_while_a_lease_is_held(store, two):
+    one, other = two
+    os.mkdir(one.at(".leases", "me"))
+    hold = os.open(one.at(".leases/me/hold"), os.O_RDONLY)
+    try:
+        write(one.at(".leases/me/keys/f"), b"v")
+        one.process.terminate()
+        assert one.process.wait(WAIT_SECONDS) == 0
+    finally:
+        with contextlib.suppress(OSError):  # the flush finds no mount
+            os.close(hold)
+    assert read(other.linearizable("f")) == b"v", "the holder still runs, so its file stays until the lease expires"
+
+
 def test_a_held_lease_survives_a_shorter_ttl_set_on_another_node(store, two):
     one, other = two
     os.mkdir(one.at(".leases", "me"))
