@@ -35,7 +35,8 @@ static bool is_undone(const struct append *a)
 
 void appends_judge(struct slice log)
 {
-    for (const struct append *a = all.list; a < all.list + all.count; a++) {
+    for (size_t at = 0; at < all.count; at++) {
+        const struct append *a = &all.list[at];
         char start[16];
         size_t len = (size_t)snprintf(start, sizeof start, "<%u>", a->number);
         const uint8_t *first = memmem(log.data, log.len, start, len);
