@@ -4,13 +4,15 @@
 import concurrent.futures
 import contextlib
 import os
+import subprocess
 
+import gateway
 import pytest
 from access.half_watch import HalfWatch
-from access.local_users import run_as_user
+from access.local_users import USER, run_as_user
 from call_counts import CountingProxy
-from conftest import read, sh, wait_until, write
-from late_events import LateResponse
+from conftest import WAIT_SECONDS, Keys, read, sh, wait_until, write
+from late_events import LateResponse, opened
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 
@@ -119,3 +121,61 @@ def test_a_directory_stays_public_although_it_changes_during_the_check(read_duri
 
 def test_a_file_stays_public_although_it_changes_during_the_check(read_during_write):
     assert read_during_write("mkdir d; umask 77; touch d/f", "d/", "f", None) == "secret\n"
+
+
+@contextlib.contextmanager
+def waiting_reader(directory):
+    """Yields another user's shell in that directory. It reads f when its input is closed."""
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+    with subprocess.Popen(["sh", "-c", "echo; read _; exec cat f"], user=USER, group=USER, cwd=directory, **pipes) as shell:
+        shell.stdout.readline()
+        yield shell
+
+
+def pending_in(status_fd):
+    return set(read(f"/proc/self/fd/{status_fd}/pending").split())
+
+
+class BusyDirectory(gateway.Gateway):
+    """Once `directory` is set, creates a file there before each request for attributes, and lets its event pass first."""
+
+    directory, _name, _has_passed = None, b"new-0", False
+
+    def create_file(self):
+        self._name, self._has_passed = self._name + b"0", False
+        write(os.path.join(self.directory, self._name.decode()), b"x")
+        wait_until("the event has passed", lambda: self._has_passed)
+
+    def _frames(self, sock):
+        is_response = sock.getpeername()[1] == self.server_port
+        for head, payload in super()._frames(sock):
+            if not is_response and self.directory and b"\0attr:" in payload:
+                self.create_file()
+            is_event = is_response and self._name in payload
+            yield head, payload
+            if is_event:
+                self._has_passed = True
+
+
+def test_a_busy_working_directory_below_linearizable_stays_usable_after_a_chmod(store, there, mount_on):
+    sh("mkdir d; echo text >d/f", cwd=there.path)
+    with BusyDirectory(store.leader().client_port) as link:
+        mount = mount_on(None, "allow_other", source=link.url)
+        mount.wait_idle()
+        with waiting_reader(mount.linearizable("d")) as shell:
+            os.chmod(there.at("d"), 0o775)
+            link.directory = there.at("d")
+            assert shell.communicate(timeout=WAIT_SECONDS)[0] == "text\n"
+
+
+def test_the_root_stays_private_although_it_changes_during_the_check(store, there, mount_on, prefix):
+    sh("chmod 775 .; echo secret >f", cwd=there.path)
+    with BusyDirectory(store.leader().client_port) as link, contextlib.closing(Keys(store.leader(), b"/")) as above:
+        mount = mount_on(None, "allow_other", source=link.url)
+        mount.wait_idle()
+        with waiting_reader(mount.path) as shell, opened(mount.at(".status")) as status:  # a path from the root would fetch its mode
+            above.delete_attributes(b"", prefix[1:].encode())  # the mount then has to ask the store for the mode
+            os.chmod(there.linearizable(), 0o700)
+            wait_until("the kernel has the invalidation", lambda: not pending_in(status) & {b"watch", b"invalidations"})
+            link.directory = there.path
+            assert shell.communicate(timeout=WAIT_SECONDS)[0] == "cat: f: Permission denied\n"
