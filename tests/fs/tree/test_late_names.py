@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import os
 
+import gateway
 import pytest
 import servers
 from call_counts import CountingProxy
@@ -185,3 +186,33 @@ def test_a_new_file_that_is_deleted_before_the_response_to_its_creation_is_not_l
         writing.result()
         mount.wait_idle()
         assert os.listdir(mount.path) == []
+
+
+class LatePut(gateway.Gateway):
+    """Holds the event that contains "late" until a response follows `is_released`, and drops the later events."""
+
+    is_released, has_passed = False, False
+
+    def _frames(self, sock):
+        is_response, held = sock.getpeername()[1] == self.server_port, None
+        for head, payload in super()._frames(sock):
+            if is_response and not held and b"late content" in payload:
+                held = head, payload
+            elif not held or head[5:] != held[0][5:]:
+                if held and self.is_released and not self.has_passed:
+                    yield held
+                    self.has_passed = True
+                yield head, payload
+
+
+def test_a_late_event_of_a_removed_file_leaves_a_new_one_alone(alone, mount_on, keys):
+    with LatePut(alone.client_port) as link:
+        mount = mount_on(link)
+        mount.wait_idle()
+        keys.put(b"f", b"late content")
+        keys.delete(b"f")
+        with open(mount.at("f"), "wb"):
+            link.is_released = True
+            assert not os.path.exists(mount.linearizable("other"))
+            assert link.has_passed
+            assert read(mount.at("f")) == b""
