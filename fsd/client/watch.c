@@ -339,6 +339,11 @@ void watch_release(struct fs *fs)
         loop_task_queue(fs->loop, &fs->watch->catch_up);
 }
 
+bool watch_has_delayed_events(const struct fs *fs)
+{
+    return buf_len(&fs->watch->held) > 0;
+}
+
 struct held_response {
     int64_t arrived_ns;
     struct slice message;

@@ -35,6 +35,8 @@ void watch_require_progress(struct fs *fs);
  */
 void watch_hold(struct fs *fs);
 void watch_release(struct fs *fs);
+/* Returns whether events wait for that release, or for the values and file IDs that they lack. */
+bool watch_has_delayed_events(const struct fs *fs);
 
 /* Resumes the watch when the history is verified, and starts a new one after a restore. */
 extern const struct subscriber watch_subscriber;

@@ -47,7 +47,8 @@ static bool may_lack_events(const struct fs *fs)
 {
     if (world.now_ns < world.lost_notice_ns + REPEATED_NOTICE_NS)
         return true;
-    return link_has_undelivered_events() || !fs_watch_is_up(fs) || all.removals || has_queued_invalidations(fs);
+    return link_has_undelivered_events() || !fs_watch_is_up(fs) || all.removals || watch_has_delayed_events(fs) ||
+           has_queued_invalidations(fs);
 }
 
 /* An outage brings the offline cache's revision back, so a revision has arrived only when that cache has it too. */
