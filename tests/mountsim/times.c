@@ -58,7 +58,7 @@ void times_judge(enum path p, struct moment begun, const struct version *oldest,
         *s = (struct sighting){mtime_ns, world.now_ns, history_revision()};
         return;
     }
-    if (history_count_replacements(p, oldest->rev, &replaced_rev)) /* the answer may be that of another directory */
+    if (path_rows[p].is_dir && history_count_replacements(p, oldest->rev, &replaced_rev)) /* the answer may be that of another directory */
         return;
     change = find_change(p, oldest, s->ended_rev);
     if (change && begun.ns > s->ended_ns && !is_unreachable_root(p, begun))
