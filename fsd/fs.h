@@ -81,6 +81,7 @@ struct fs {
     struct offline_cache *keep; /* NULL without -o keep */
     struct staleness *staleness;
     struct mode_history *mode_history;
+    struct path_checks *path_checks;
     struct tree_state *tree;
     struct locks *locks;
     struct replay_queue *replays; /* NULL without -o inotify */

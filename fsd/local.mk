@@ -85,6 +85,7 @@ libfsd_a_SOURCES = \
 	fsd/offline/staleness.c fsd/offline/staleness.h \
 	fsd/access/caller.c fsd/access/caller.h \
 	fsd/access/mode_history.c fsd/access/mode_history.h \
+	fsd/access/path_checks.c fsd/access/path_checks.h \
 	fsd/tree/child_keys.c fsd/tree/child_keys.h \
 	fsd/tree/closing.c fsd/tree/closing.h \
 	fsd/tree/commit_timer.c \

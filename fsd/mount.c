@@ -17,6 +17,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "fsd/access/mode_history.h"
+#include "fsd/access/path_checks.h"
 #include "fsd/cache/readahead.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/blocked_calls.h"
@@ -79,6 +80,7 @@ struct mount {
     struct cache_state cache;
     struct staleness staleness;
     struct mode_history mode_history;
+    struct path_checks path_checks;
     struct tree_state tree;
     struct lease_holds lease_holds;
 };
@@ -360,6 +362,7 @@ static void fs_begin(struct mount *m)
                       .cache = &m->cache,
                       .staleness = &m->staleness,
                       .mode_history = &m->mode_history,
+                      .path_checks = &m->path_checks,
                       .tree = &m->tree,
                       .lease_holds = &m->lease_holds};
     fs->mounted_ns = fs->store->fresh_ns = clock_wall_ns();

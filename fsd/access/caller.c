@@ -18,7 +18,6 @@
 
 #define GROUPS_USUAL 32
 #define POLL_NS (20 * NS_PER_MS)
-#define OLD_MODES_NS NS_PER_S /* from the kernel's check to its open request, at most */
 
 bool caller_needs_checks(fuse_req_t req)
 {
@@ -146,30 +145,30 @@ static bool has_lost_access(struct op *op, int flags)
     return attr_has_later_modes(i) && denies_reading(op, i->heir) && !may_read_as_member(op, i->heir);
 }
 
-static bool may_search(const struct op *op, const struct stat *dir)
+static bool may_use(fuse_req_t req, const struct stat *dir, unsigned rights)
 {
     CLEANUP(local_user_fini) struct local_user user = {0};
+    pid_t pid = fuse_req_ctx(req)->pid;
 
-    caller_read_user(op->req, &user);
-    if (modes_allow(&(struct modes){.bits = dir->st_mode, .uid = dir->st_uid, .gid = dir->st_gid}, &user, X_OK))
+    caller_read_user(req, &user);
+    if (modes_allow(&(struct modes){.bits = dir->st_mode, .uid = dir->st_uid, .gid = dir->st_gid}, &user, rights))
         return true;
-    return process_has_capability(op_pid(op), CAP_DAC_READ_SEARCH, dir->st_uid) ||
-           process_has_capability(op_pid(op), CAP_DAC_OVERRIDE, dir->st_uid);
+    return process_has_capability(pid, CAP_DAC_READ_SEARCH, dir->st_uid) || process_has_capability(pid, CAP_DAC_OVERRIDE, dir->st_uid);
 }
 
-bool caller_may_search(struct op *op, struct ino *dir)
+bool caller_may_use_directory(fuse_req_t req, struct ino *dir, unsigned rights)
 {
     struct stat attr;
 
-    state_fill_attr(op->fs, dir, &attr);
-    return may_search(op, &attr);
+    state_fill_attr(fs_of(req), dir, &attr);
+    return may_use(req, &attr, rights);
 }
 
 static bool takes_access(const struct op *op, const struct stat *before, const struct stat *after)
 {
     if (before->st_mode == after->st_mode && before->st_uid == after->st_uid && before->st_gid == after->st_gid)
         return false;
-    return !may_search(op, after) && may_search(op, before);
+    return !may_use(op->req, after, X_OK) && may_use(op->req, before, X_OK);
 }
 
 /*

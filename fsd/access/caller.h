@@ -3,8 +3,11 @@
 #ifndef FSD_ACCESS_CALLER_H
 #define FSD_ACCESS_CALLER_H
 
+#include "common/clock.h"
 #include "fsd/access/modes.h"
 #include "fsd/client/op.h"
+
+#define OLD_MODES_NS NS_PER_S /* from the kernel's check to its open request, at most */
 
 /* Returns whether the caller is subject to checks: the kernel checks modes on this mount, and the caller is not root. */
 bool caller_needs_checks(fuse_req_t req);
@@ -14,7 +17,8 @@ void caller_read_user(fuse_req_t req, struct local_user *ret_user);
 
 /* Returns whether the file's modes let the caller open it with these flags. */
 bool caller_may_open(struct op *op, struct ino *file, int flags);
-bool caller_may_search(struct op *op, struct ino *dir);
+/* `rights` is R_OK, X_OK, both or 0. */
+bool caller_may_use_directory(fuse_req_t req, struct ino *dir, unsigned rights);
 /*
  * Checks an open of op->ino that the kernel has allowed, perhaps against the modes from before a change. If it returns false, the op has
  * failed or will fail.

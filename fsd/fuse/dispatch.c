@@ -4,7 +4,9 @@
 #include <errno.h>
 #include <string.h>
 #include <sys/utsname.h>
+#include <unistd.h>
 
+#include "fsd/access/path_checks.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/fuse/view_guard.h"
@@ -319,9 +321,17 @@ static void serve_when_closed(fuse_req_t req, struct saved_call *call)
     resume(op);
 }
 
+static void check_access(fuse_req_t req, unsigned directory_rights, struct saved_call *call, saved_call_fn next)
+{
+    if (path_checks_allow(req, call->id, directory_rights))
+        view_guard_check(req, call, next);
+    else
+        fuse_reply_err(req, EACCES);
+}
+
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    view_guard_check(req, &(struct saved_call){.kind = CALL_LOOKUP, .id = parent, .name = name}, serve_when_closed);
+    check_access(req, X_OK, &(struct saved_call){.kind = CALL_LOOKUP, .id = parent, .name = name}, serve_when_closed);
 }
 
 static void on_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
@@ -335,18 +345,18 @@ static void on_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 
 static void on_getxattr(fuse_req_t req, fuse_ino_t id, const char *name, size_t size)
 {
-    view_guard_check(req, &(struct saved_call){.kind = CALL_GETXATTR, .id = id, .name = name, .size = size}, serve_when_closed);
+    check_access(req, 0, &(struct saved_call){.kind = CALL_GETXATTR, .id = id, .name = name, .size = size}, serve_when_closed);
 }
 
 /* op_open() waits for closing commits itself. */
 static void on_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
-    view_guard_check(req, &(struct saved_call){.kind = CALL_OPEN, .id = id, .fi = *fi}, serve);
+    check_access(req, 0, &(struct saved_call){.kind = CALL_OPEN, .id = id, .fi = *fi}, serve);
 }
 
 static void on_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
-    view_guard_check(req, &(struct saved_call){.kind = CALL_OPENDIR, .id = id, .fi = *fi}, serve_when_closed);
+    check_access(req, R_OK, &(struct saved_call){.kind = CALL_OPENDIR, .id = id, .fi = *fi}, serve_when_closed);
 }
 
 const struct fuse_lowlevel_ops dispatch_handlers = {

@@ -4,9 +4,11 @@
 import concurrent.futures
 import contextlib
 import os
+import pathlib
 import subprocess
 
 import gateway
+import preload
 import pytest
 from access.half_watch import HalfWatch
 from access.local_users import USER, run_as_user
@@ -179,3 +181,33 @@ def test_the_root_stays_private_although_it_changes_during_the_check(store, ther
             wait_until("the kernel has the invalidation", lambda: not pending_in(status) & {b"watch", b"invalidations"})
             link.directory = there.path
             assert shell.communicate(timeout=WAIT_SECONDS)[0] == "cat: f: Permission denied\n"
+
+
+@pytest.fixture
+def overtaken(store, there, mount_on, tmp_path):
+    """A mount that has cached d/sub/f. Its kernel ignores the attributes that other users fetch, and raftfs cannot tell."""
+    library = preload.environment(pathlib.Path(__file__).with_name("early_invalidation_preload.c"), tmp_path)
+    sh("mkdir -p d/sub; echo text >d/sub/f", cwd=there.path)
+    mount = mount_on(store.leader(), "allow_other", environment=library)
+    mount.wait_idle()
+    assert read(mount.at("d/sub/f")) == b"text\n"
+    return mount
+
+
+@pytest.mark.parametrize("mode", [0o700, 0o711, 0o744], ids=oct)
+@pytest.mark.parametrize("command", ["cat d/sub/f", "cat d/sub/missing", "echo d/sub/*", "echo d/*"])
+def test_a_new_mode_of_a_directory_holds_although_the_kernel_ignores_it(overtaken, there, mode, command):
+    """Root's stat(2) lets the kernel store the mode, so the second answer is the kernel's own."""
+    os.chmod(there.at("d"), mode)
+    overtaken.wait_idle()
+    found = run_as_user(overtaken, command)
+    os.stat(overtaken.at("d"))
+    assert found == run_as_user(overtaken, command)
+
+
+def test_a_working_directory_stays_usable_below_a_directory_that_refuses_others(overtaken, there):
+    with waiting_reader(overtaken.at("d/sub")) as shell:
+        os.chmod(there.at("d"), 0o700)
+        overtaken.wait_idle()
+        assert run_as_user(overtaken, "cat d/sub/f") == "cat: d/sub/f: Permission denied\n"
+        assert shell.communicate(timeout=WAIT_SECONDS)[0] == "text\n"
