@@ -176,7 +176,7 @@ static enum status read_answer(struct slice payload, struct join_heard *ret_hear
 static enum status ask_one(const char *text, struct tls_context *tls, int64_t answer_ns, struct join_heard *ret_heard, struct error *ret_error)
 {
     struct error error = {0};
-    struct slice payload;
+    struct slice payload = {0};
     struct buf in = {0};
     struct url url;
     enum status st = url_parse(text, &url, &error);
