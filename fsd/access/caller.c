@@ -43,6 +43,14 @@ void caller_read_user(fuse_req_t req, struct local_user *ret_user)
                                     .are_groups_unknown = count < 0};
 }
 
+bool caller_is_hidden(fuse_req_t req)
+{
+    CLEANUP(local_user_fini) struct local_user user = {0};
+
+    caller_read_user(req, &user);
+    return user.are_groups_unknown;
+}
+
 bool caller_may_open(struct op *op, struct ino *file, int flags)
 {
     int access = flags & O_ACCMODE;

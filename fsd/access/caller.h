@@ -14,6 +14,8 @@ bool caller_needs_checks(fuse_req_t req);
 
 /* Reads the caller's credentials, which need local_user_fini(). The groups come from /proc, and are unknown if it hides the caller. */
 void caller_read_user(fuse_req_t req, struct local_user *ret_user);
+/* Returns whether /proc hides the caller, so that only the kernel knows its groups and capabilities. */
+bool caller_is_hidden(fuse_req_t req);
 
 /* Returns whether the file's modes let the caller open it with these flags. */
 bool caller_may_open(struct op *op, struct ino *file, int flags);

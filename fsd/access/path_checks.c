@@ -15,7 +15,7 @@ void path_checks_note_getattr(struct op *op)
         dir->modes_changed_ns = now_ns;
     if (!dir->modes_changed_ns || now_ns - dir->modes_changed_ns >= OLD_MODES_NS)
         return;
-    if (!caller_needs_checks(op->req) || !op_pid(op) || caller_may_use_directory(op->req, dir, R_OK | X_OK))
+    if (!caller_needs_checks(op->req) || caller_may_use_directory(op->req, dir, R_OK | X_OK) || caller_is_hidden(op->req))
         return;
     all->newest = (all->newest + 1) % PATH_CHECKS_MAX;
     all->entries[all->newest] = (struct path_check){.pid = op_pid(op), .dir = dir->id, .until_ns = now_ns + OLD_MODES_NS};

@@ -11,7 +11,7 @@ import gateway
 import preload
 import pytest
 from access.half_watch import HalfWatch
-from access.local_users import USER, run_as_user
+from access.local_users import GROUP, USER, run_as_user
 from call_counts import CountingProxy
 from conftest import WAIT_SECONDS, Keys, read, sh, wait_until, write
 from late_events import LateResponse, opened
@@ -211,3 +211,14 @@ def test_a_working_directory_stays_usable_below_a_directory_that_refuses_others(
         overtaken.wait_idle()
         assert run_as_user(overtaken, "cat d/sub/f") == "cat: d/sub/f: Permission denied\n"
         assert shell.communicate(timeout=WAIT_SECONDS)[0] == "text\n"
+
+
+def test_a_member_of_a_new_group_is_admitted_although_raftfs_cannot_read_its_groups(store, there, mount_on, tmp_path):
+    library = preload.environment(pathlib.Path(__file__).with_name("hidden_groups_preload.c"), tmp_path)
+    sh("mkdir d; echo text >d/f", cwd=there.path)
+    mount = mount_on(store.leader(), "allow_other", environment=library)
+    mount.wait_idle()
+    assert read(mount.at("d/f")) == b"text\n"
+    sh(f"chgrp {GROUP} d; chmod 750 d", cwd=there.path)
+    mount.wait_idle()
+    assert run_as_user(mount, "cat d/f", groups=[GROUP]) == "text\n"
