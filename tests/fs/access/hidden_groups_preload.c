@@ -3,7 +3,8 @@
 #include <errno.h>
 #include <sys/types.h>
 
-int fuse_req_getgroups(void *, int, gid_t *)
+int fuse_req_getgroups(void *request, int size, gid_t *groups)
 {
+    (void)request, (void)size, (void)groups;
     return -EIO;
 }
