@@ -6,6 +6,7 @@
 #include "common/cleanup.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/signature.h"
+#include "fskeys/ns.h"
 #include "net/tls/digest.h"
 
 #define GROUP_ACCESS (S_IRGRP | S_IXGRP)
@@ -82,7 +83,10 @@ static bool store_has_only_private_files(struct mode_guard *g)
 static bool is_stored_privately(struct mode_guard *g, struct slice key)
 {
     bool is_closed = is_private(stored_mode(g, key, false));
+    struct slice too_deep = ns_find_heavy(key, NS_WEIGHT_MAX);
 
+    if (too_deep.len) /* no mount shows those directories, and looking each one up would take quadratic time */
+        key = too_deep;
     while (!is_closed && key.len > g->tree->prefix.len) {
         key = parent_prefix(key);
         is_closed = is_private(stored_mode(g, key, true));
