@@ -282,6 +282,17 @@ def test_a_write_to_one_part_loads_no_other_file_of_the_backup(node, publish, ke
     host.wait_for(BACKUP)
 
 
+def test_very_deep_keys_do_not_stall_a_host_that_keeps_its_files(node, kept_host):
+    """A lookup of each of their directories takes quadratic time."""
+    host = kept_host(BACKUP | {"web/limit": "2"})
+    host.kill9()
+    for number in range(10):
+        node.call(kv.PUT, kv.put_message(b"/app/%d" % number + b"/" * 1_000_000 + b"f", b"1"))
+    command = raftctl.command(node, "sync", "/app", host.dir, "--once", ROOT)
+    subprocess.run(command, capture_output=True, timeout=servers.PATIENCE_SECONDS, check=False)
+    assert syncing.texts(host.dir) == BACKUP | {"web/limit": "2"}
+
+
 @pytest.mark.parametrize("write", tiers.variants(WRITES, ["publication"]))
 def test_a_write_to_the_only_part_that_differs_reaches_the_host(node, kept_host, tmp_path, write):
     host = kept_host(BACKUP | {"db/limit": "2"} | ({} if write == "edit" else {"db/new": "2"}), "--reload=cat app/db/limit >> loaded")

@@ -35,7 +35,7 @@ static bool is_published(const struct restored_tree *t, struct slice directory)
 
 static bool is_in_published_subdirectory(const struct restored_tree *t, struct slice key)
 {
-    for (struct slice directory = parent_prefix(key); directory.len > t->prefix.len; directory = parent_prefix(directory))
+    for (struct slice directory = limit_depth(parent_prefix(key)); directory.len > t->prefix.len; directory = parent_prefix(directory))
         if (is_published(t, directory))
             return true;
     return false;
