@@ -22,6 +22,7 @@ from tree.descriptors import opened
 LOG, LINE = b"an old line..\n" * 1000, b"new line\n"
 NEW_READER_SECONDS = 1  # FRESH_NS in fsd/inode/fh.h
 VALUE_CACHE_MIB = 64  # VALUE_CACHE_BYTES_MAX in fsd/fs.h
+READERS_LIFE_SECONDS = 5 * mounts.LIFE_SECONDS  # run_readers() keeps two cores busy for 30 s in the full tier, and other tests run beside it
 BUSY = ["requests", "invalidations", "delayed-invalidations"]
 
 MAP_AFTER_PAUSE = """
@@ -306,6 +307,10 @@ def test_a_read_gets_a_local_append_that_was_evicted_while_it_waited(store, moun
         assert reading.result() == 2 * LINE
 
 
+def mount_for_readers(program, store, *options):
+    return mounts.Mount(program, store.leader().client_url, [*options, PATIENT], life_seconds=READERS_LIFE_SECONDS)
+
+
 def run_readers(script, path, count):
     command = [sys.executable, "-c", script, path, str(rounds(count))]
     with concurrent.futures.ThreadPoolExecutor() as pool:
@@ -314,15 +319,14 @@ def run_readers(script, path, count):
 
 @pytest.mark.full
 @pytest.mark.parametrize("options", ["rw", "inotify"])
-def test_a_growing_file_is_mapped(store, mount_on, there, options):
+def test_a_growing_file_is_mapped(raftfs, store, prefix, there, options):
     def grow():
         for _ in range(50):
             append(there.at("log"), 400 * LINE)
         sh("echo >new; mv new log", cwd=there.path)
 
     write(there.at("log"), LINE)
-    mount = mount_on(store.leader(), options)
-    with meanwhile(grow):
+    with mount_for_readers(raftfs, store, f"prefix={prefix}", options) as mount, meanwhile(grow):
         run_readers(MAP_OFTEN, mount.at("log"), tiers.size(1000, 10000))
 
 
@@ -334,7 +338,7 @@ def test_a_file_that_shrinks_and_grows_never_ends_in_zeros(raftfs, store, prefix
 
     rewrite()
     program = raftfs if has_pids else in_container(raftfs, tmp_path)
-    with mounts.Mount(program, store.leader().client_url, [f"prefix={prefix}", PATIENT]) as mount, meanwhile(rewrite):
+    with mount_for_readers(program, store, f"prefix={prefix}") as mount, meanwhile(rewrite):
         run_readers(READ_OFTEN, mount.at("f"), tiers.size(3000, 30000))
 
 
