@@ -148,7 +148,7 @@ def test_ranges_between_two_writes_cannot_read_without_end(raftd, tmp_path):
 
 
 def test_a_full_index_takes_no_new_keys_until_a_compaction(raftd, tmp_path):
-    with servers.Node(raftd, tmp_path, flags=[SMALL]) as node, node.channel() as channel:
+    with servers.Node(raftd, tmp_path, flags=[SMALL, *PATIENT]) as node, node.channel() as channel:  # writes wait for compactions
         servers.wait_version_raised([node])
         for key in b"next", b"/dir/only":
             kv.put(channel, key, b"0")
