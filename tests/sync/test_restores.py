@@ -289,7 +289,9 @@ def test_very_deep_keys_do_not_stall_a_host_that_keeps_its_files(node, kept_host
     for number in range(10):
         node.call(kv.PUT, kv.put_message(b"/app/%d" % number + b"/" * 1_000_000 + b"f", b"1"))
     command = raftctl.command(node, "sync", "/app", host.dir, "--once", ROOT)
-    subprocess.run(command, capture_output=True, timeout=servers.PATIENCE_SECONDS, check=False)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False)
+    assert done.returncode == 0, done.stderr
+    assert "keeps its files" in done.stdout
     assert syncing.texts(host.dir) == BACKUP | {"web/limit": "2"}
 
 
