@@ -77,6 +77,7 @@ enum status repository_guard_check(const struct source *s, struct client *c, con
                                    const struct summary *changes, struct error *ret_error)
 {
     CLEANUP(records_fini) struct records rs = {0};
+    struct key_filter filter = {0};
     struct slice last = {0};
 
     for (const struct summary_line *line = changes->list; line && line < changes->list + changes->count; line++) {
@@ -85,7 +86,7 @@ enum status repository_guard_check(const struct source *s, struct client *c, con
         if (!repository.len || slice_equal(repository, last))
             continue;
         last = repository;
-        if (tree_has_key(tree, repository) || source_excludes_key(s, &(struct key_filter){0}, tree->prefix, repository))
+        if (tree_has_key(tree, repository) || source_excludes_key(s, &filter, tree->prefix, repository))
             continue;
         if (!rs.prefix.len)
             RETURN_IF_ERROR(records_read(&rs, c, tree->prefix, 0, ret_error));

@@ -183,3 +183,11 @@ def test_raftctl_removes_many_keys_of_medium_depth(node, keys, prefix, tmp_path,
     assert run(node, command, *(("--max-delete=100%", "--chmod=D700", tmp_path) if command == "publish" else ("--to", before)), prefix).returncode == 0
     assert received_bytes(node) - received < 150 * sum(map(len, names))
     assert not any(key.endswith(b"/f") for key in keys.all())
+
+
+def test_raftctl_publishes_over_many_deep_repositories(node, keys, prefix, tmp_path):
+    """Matching each directory of each key against the pattern would take minutes."""
+    keys.put_all([b"%d" % i + b"/" * 1000 + b".git/HEAD" for i in range(3000)])
+    write(tmp_path / "file", b"1")
+    assert run(node, "publish", tmp_path, prefix, "--max-delete=100%", "--chmod=D700", "--exclude=.git").returncode == 0
+    assert not any(key.endswith(b"/HEAD") for key in keys.all())
