@@ -6,7 +6,6 @@
 #include "common/cleanup.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/signature.h"
-#include "fskeys/ns.h"
 #include "net/tls/digest.h"
 
 #define GROUP_ACCESS (S_IRGRP | S_IXGRP)
@@ -80,18 +79,33 @@ static bool store_has_only_private_files(struct mode_guard *g)
     return has_private;
 }
 
-static bool is_stored_privately(struct mode_guard *g, struct slice key)
+static bool is_below(struct slice key, struct slice directory)
 {
-    bool is_closed = is_private(stored_mode(g, key, false));
-    struct slice too_deep = ns_find_heavy(key, NS_WEIGHT_MAX);
+    return directory.len && slice_has_prefix(key, directory);
+}
 
-    if (too_deep.len) /* no mount shows those directories, and looking each one up would take quadratic time */
-        key = too_deep;
-    while (!is_closed && key.len > g->tree->prefix.len) {
-        key = parent_prefix(key);
-        is_closed = is_private(stored_mode(g, key, true));
+/* A private directory has a marker. Looking up the ancestors of each file instead would take time quadratic in its depth. */
+static void list_outermost_private_directories(struct mode_guard *g, struct key_set *markers)
+{
+    struct slice closed = {0};
+
+    for (size_t i = g->current->first_file; i < g->current->keys.count; i++) {
+        Mvccpb__KeyValue *kv = g->current->keys.list[i];
+
+        if (!slice_ends_with_slash(key_of(kv)) || is_below(key_of(kv), closed) || !is_private(stored_mode(g, key_of(kv), true)))
+            continue;
+        closed = key_of(kv);
+        key_set_append(markers, kv);
     }
-    return is_closed;
+}
+
+static bool is_stored_privately(struct mode_guard *g, const struct key_set *private_directories, struct slice key)
+{
+    size_t at = key_set_lower_bound(private_directories, key);
+
+    if (at && is_below(key, key_of(private_directories->list[at - 1])))
+        return true;
+    return is_private(stored_mode(g, key, false));
 }
 
 static int compare_digests(const void *a, const void *b)
@@ -112,6 +126,10 @@ static bool has_digest(const struct buf *list, const uint8_t digest[DIGEST_SHA25
 
 static void list_removed_files(struct mode_guard *g, const struct summary *changes)
 {
+    CLEANUP(key_set_fini) struct key_set private_directories = {0};
+
+    key_set_init(&private_directories);
+    list_outermost_private_directories(g, &private_directories);
     for (const struct summary_line *line = changes->list; line && line < changes->list + changes->count; line++) {
         const Mvccpb__KeyValue *kv =
             S_ISREG(line->old_mode) && !S_ISREG(line->new_mode) ? key_set_find(&g->current->keys, line->key) : NULL;
@@ -120,7 +138,7 @@ static void list_removed_files(struct mode_guard *g, const struct summary *chang
 
         if (!kv || !value_size_of(kv))
             continue;
-        list = is_stored_privately(g, line->key) ? &g->removed_private : &g->removed_public;
+        list = is_stored_privately(g, &private_directories, line->key) ? &g->removed_private : &g->removed_public;
         entry_get_digest(&(struct entry){.kv = kv}, digest);
         buf_append(list, digest, sizeof digest);
     }
@@ -158,11 +176,6 @@ static void add_changed_modes(struct mode_guard *g, const struct summary *change
     for (const struct summary_line *line = changes->list; line && line < changes->list + changes->count; line++)
         if ((line->old_mode & S_IFMT) == (line->new_mode & S_IFMT))
             add_if_opened(g, *line);
-}
-
-static bool is_below(struct slice key, struct slice directory)
-{
-    return directory.len && slice_has_prefix(key, directory);
 }
 
 static bool replaces_private_file(struct mode_guard *g, struct slice directory)

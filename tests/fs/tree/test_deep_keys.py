@@ -4,6 +4,7 @@ A key costs a mount or raftctl time and memory linear in its size. The keys here
 terabytes, so each test only has to end.
 """
 
+import contextlib
 import errno
 import os
 import subprocess
@@ -191,3 +192,15 @@ def test_raftctl_publishes_over_many_deep_repositories(node, keys, prefix, tmp_p
     write(tmp_path / "file", b"1")
     assert run(node, "publish", tmp_path, prefix, "--max-delete=100%", "--chmod=D700", "--exclude=.git").returncode == 0
     assert not any(key.endswith(b"/HEAD") for key in keys.all())
+
+
+def test_publish_finds_a_moved_secret_among_many_deep_keys(raftd, tmp_path):
+    """A lookup of each directory of each key would take minutes at the full size. The keys then fill 200 MB, so they get their own store."""
+    source = tmp_path / "source"
+    (source / "private").mkdir(0o700, parents=True)
+    write(source / "private/secret", b"secret")
+    with servers.Node(raftd, tmp_path) as node, contextlib.closing(Keys(node, b"/app/")) as keys:
+        raftctl.run(node, "publish", source, "/app")
+        keys.put_all([b"/" * 4000 + b"%d" % i for i in range(tiers.size(100, 50_000))])
+        (source / "private/secret").rename(source / "moved")
+        assert b"would open /app/moved" in run(node, "publish", source, "/app", "--max-delete=100%").stderr
