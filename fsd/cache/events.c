@@ -93,6 +93,7 @@ static void forget_all(struct fs *fs)
     struct fh *fh;
 
     state_drop_all(fs);
+    fs->table.kept.restore_count++; /* open directories keep their listings */
     LIST_FOREACH (f, &fs->table.files.all, link) {
         if (file_has_name(f))
             file_end(&fs->table.files, f, FILE_LOST);

@@ -53,6 +53,7 @@ struct listing {
     /* for sharing between readers (listing_cache.h) */
     unsigned refs;
     uint32_t number;         /* unique */
+    unsigned restore_count;  /* the cache's, when the listing was created */
     bool is_loaded;               /* completely loaded */
     unsigned cached_readers; /* open directories that read it through the kernel's cache */
     struct ino *dir;         /* the directory whose current listing this is, or NULL */

@@ -19,6 +19,7 @@ struct listing *listing_cache_new_listing(struct listing_cache *k)
 
     k->last_number = k->last_number % NUMBER_MAX + 1;
     l->number = k->last_number;
+    l->restore_count = k->restore_count;
     l->refs = 1;
     return l;
 }

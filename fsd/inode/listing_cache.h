@@ -24,6 +24,7 @@ struct listing_cache {
     TAILQ_HEAD(, listing) listings; /* least recently used first */
     size_t bytes;
     uint32_t last_number;
+    unsigned restore_count; /* how often the store was restored; a listing from before that shows a lost history */
 };
 
 void listing_cache_init(struct listing_cache *k);

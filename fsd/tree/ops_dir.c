@@ -379,8 +379,9 @@ static bool wants_inodes(const struct reading *r)
 static void show(struct op *op)
 {
     struct reading *r = reading_of(op);
+    bool is_of_lost_history = r->dir->listing->restore_count != op->fs->table.kept.restore_count;
 
-    r->inodes = wants_inodes(r);
+    r->inodes = wants_inodes(r) && !is_of_lost_history; /* its revisions would hide those of the restored store */
     if (r->inodes && ask_for_values(op))
         op_call(op, PATH_TXN, true, on_values);
     else

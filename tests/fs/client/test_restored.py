@@ -17,6 +17,7 @@ from restoring import BACKUP, BUMPED, COPY, ETCD_COPY, lossy, methods  # noqa: F
 
 SOON = ["delayed-invalidations"]
 LOST_WRITES = 3
+NAMES_OF_SEVERAL_READS = 1000
 
 
 def lose_some_writes(store, mount):
@@ -78,6 +79,32 @@ def test_a_restore_during_a_listing_of_the_root_leaves_the_mount_usable(lossy, m
             pass
     mount.wait_idle(ignore=SOON)
     assert_shows_backup(mount)
+
+
+@pytest.mark.parametrize("how", methods(BACKUP))
+def test_a_listing_that_continues_after_a_restore_brings_back_no_lost_mode(lossy, mount_on):  # noqa: F811
+    writer = mount_on(lossy.node)
+    with lossy.keys() as keys:
+        keys.put_all([b"a%03d" % i for i in range(NAMES_OF_SEVERAL_READS)])
+    os.mkdir(writer.at("dir"), 0o700)
+    write(writer.at("f"), b"secret")
+    os.chmod(writer.at("f"), 0o600)
+    lossy.save()
+    write(writer.at("f"), b"lost value")
+    os.chmod(writer.at("f"), 0o644)
+    os.chmod(writer.at("dir"), 0o755)
+    mount = mount_on(lossy.node)
+    with os.scandir(mount.path) as root:
+        next(root)
+        lossy.lose()
+        with lossy.restoring():
+            pass
+        wait_until("the mount has noticed", lambda: "mount.store_replaced" in mount.log())
+        mount.wait_idle(ignore=SOON)
+        assert {"dir", "f"} <= {entry.name for entry in root}
+    file, directory = os.stat(mount.at("f")), os.stat(mount.at("dir"))
+    assert (file.st_mode & 0o777, file.st_size, directory.st_mode & 0o777) == (0o600, len(b"secret"), 0o700)
+    assert read(mount.at("f")) == b"secret"
 
 
 @pytest.mark.parametrize("how", methods(BACKUP))
