@@ -68,6 +68,21 @@ class OneLateResponse(LateResponse):
         return stream == self._stream
 
 
+class LateWatch(OneLateResponse):
+    """Holds the watch's messages from hold() until the first one after `is_released` is set. The watch stays up meanwhile."""
+
+    _watch = None  # the ID of its HTTP/2 stream
+
+    def hold(self):
+        self._stream = self._watch
+
+    def _frames(self, sock):
+        for head, payload in super()._frames(sock):
+            yield head, payload
+            if head[3] == h2c.HEADERS and sock in self.clients() and self.calls[-1].endswith("Watch/Watch"):
+                self._watch = head[5:]
+
+
 @pytest.fixture
 def proxy(alone):
     with Proxy(alone.client_port) as made:

@@ -14,7 +14,7 @@ import pytest
 from access.half_watch import HalfWatch
 from call_counts import counting
 from conftest import Keys, read, refusal, sh, wait_until, write
-from late_events import Proxy, compact, keys, other, proxy  # noqa: F401
+from late_events import LateWatch, Proxy, compact, keys, other, proxy  # noqa: F401
 from timers import catch_up
 
 ABSENT_SECONDS = 5
@@ -186,3 +186,25 @@ def test_a_directory_that_a_listing_has_shown_is_found_before_its_event(store, m
         with link.without_watch():
             stored.put(b"d/f", b"x")
             assert os.listdir(mount.linearizable()) == ["d"] and os.path.isdir(mount.at("d"))
+
+
+def test_a_holder_finds_a_new_file_that_was_read_ahead_of_its_event(alone, mount_on, keys):
+    """The first part of the listing does not show the file to the kernel, and the event then reports what raftfs knows already."""
+    names = [f"f{number:03}" for number in range(1000)]
+    keys.put_all([name.encode() for name in names])
+    with LateWatch(alone.client_port) as link:
+        mount = mount_on(alone, source=link.url)
+        mount.wait_idle()
+        assert not os.path.exists(mount.at("new"))
+        link.hold()
+        keys.put(b"new", b"x")
+        with os.scandir(mount.path) as listing:
+            next(listing)
+        for name in names[-4:]:
+            read(mount.at(name))
+        link.is_released.set()
+        keys.put(b"other", b"x")
+        with open(mount.at(names[0]), "rb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            assert read(mount.at("new")) == b"x"
+        mount.wait_idle()  # the unlock needs the link
