@@ -7,7 +7,9 @@
 #include "fsd/cache/state.h"
 #include "fsd/client/store.h"
 #include "fsd/client/watch.h"
+#include "fsd/tree/resolve.h"
 #include "fsd/tree/tree.h"
+#include "fsd/view_ops.h"
 
 #define SAME_CALL_NS (10 * NS_PER_MS) /* from the reply to a lookup to the next request of its system call */
 
@@ -47,6 +49,16 @@ bool known_name_is_absent(struct op *op)
         return false;
     op->rev = miss->rev;
     return true;
+}
+
+bool known_name_can_cache_absent(const struct op *op)
+{
+    const struct view *view = op->parent->view;
+
+    if (!op_is_fresh(op) || view_checks_lookups(op->fs, view))
+        return false;
+    /* A process inside an emptied directory can find it refilled before the event, which then invalidates no name above the key. */
+    return !buf_len(&op->end) || !ino_is_in_kernel(ino_find(&op->fs->table, view, INO_DIR, buf_slice(&op->end)));
 }
 
 bool known_name_keeps_absent(const struct fs *fs, const struct ino *dir)

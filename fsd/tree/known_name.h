@@ -27,6 +27,8 @@ struct missed_lookup {
 void known_name_note_absent(struct op *op);
 /* Returns, once, whether the caller's own lookup has just found the name absent. Then it sets op->rev. */
 bool known_name_is_absent(struct op *op);
+/* Returns whether a lookup that has found nothing may be cached, because an event will invalidate it. */
+bool known_name_can_cache_absent(const struct op *op);
 /* Returns whether raftfs, and not the kernel, caches the absent names of this directory. */
 bool known_name_keeps_absent(const struct fs *fs, const struct ino *dir);
 /* Records that raftfs or the kernel caches the name as absent at op->rev. */

@@ -14,7 +14,7 @@ import pytest
 from access.half_watch import HalfWatch
 from call_counts import counting
 from conftest import Keys, read, refusal, sh, wait_until, write
-from late_events import LateWatch, Proxy, compact, keys, other, proxy  # noqa: F401
+from late_events import LateWatch, Proxy, compact, keys, opened, other, proxy  # noqa: F401
 from timers import catch_up
 
 ABSENT_SECONDS = 5
@@ -208,3 +208,24 @@ def test_a_holder_finds_a_new_file_that_was_read_ahead_of_its_event(alone, mount
             fcntl.flock(lock, fcntl.LOCK_EX)
             assert read(mount.at("new")) == b"x"
         mount.wait_idle()  # the unlock needs the link
+
+
+def test_a_holder_finds_a_directory_that_has_returned_to_a_process_inside(alone, mount_on, keys):
+    """The lookup inside shows raftfs that the directory exists again, but the kernel still has its name as absent."""
+    keys.put_all([b"lock", b"d/old"])
+    with LateWatch(alone.client_port) as link:
+        mount = mount_on(alone, source=link.url)
+        with opened(mount.at("d")) as inside, opened(mount.at("lock")) as lock:
+            keys.delete(b"d/old")
+            catch_up(mount)
+            mount.wait_idle()
+            assert not os.path.exists(mount.at("d"))
+            link.hold()
+            keys.put(b"d/f", b"x")
+            assert os.access("f", os.F_OK, dir_fd=inside)
+            link.is_released.set()
+            keys.put(b"other", b"x")
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            is_found = os.path.exists(mount.at("d/f"))
+        mount.wait_idle()  # the unlock needs the link
+        assert is_found
