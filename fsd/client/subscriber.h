@@ -42,7 +42,7 @@ struct subscriber {
     void (*on_progress)(struct fs *fs, int64_t rev);
     /* fs_watch_rev() or fs_watch_is_up() may have changed. */
     void (*on_advance)(struct fs *fs);
-    /* watch_has_heard() or catch_up_has_invalidated() has returned false, and may now return true. */
+    /* What watch_await() or catch_up_has_invalidated() has waited for may have happened. */
     void (*on_caught_up)(struct fs *fs);
     /* The established stream has delivered a response of any kind. */
     void (*on_heartbeat)(struct fs *fs);

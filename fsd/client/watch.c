@@ -47,7 +47,7 @@ struct fs_watch {
     bool is_new;                 /* the stream resumes no earlier one */
     unsigned count, created;     /* watches of the stream, and those that the store has confirmed */
     int64_t progress_rev;        /* of the last progress notification, which may overtake events */
-    int64_t awaited_rev;         /* the highest that watch_has_heard() has missed; 0: the watch has reached it */
+    int64_t awaited_rev;         /* the highest that watch_await() has got; 0: the watch has reached it */
     struct watch_progress settling;
     bool needs_progress; /* see watch_require_progress() */
     bool was_cut;        /* an established stream has ended, and no new one was tried yet */
@@ -228,14 +228,28 @@ bool watch_is_at(const struct fs *fs, int64_t rev)
     return fs->watch->is_up && (rev <= fs_watch_rev(fs) || rev <= fs->watch->progress_rev);
 }
 
+bool watch_is_at_with_attributes(const struct fs *fs, int64_t rev)
+{
+    if (fs->store->reports_sizes || fs->store->is_limited) /* raftd repeats attribute events on the watch of the files */
+        return watch_is_at(fs, rev);
+    for (unsigned i = 0; i < fs->watch->count; i++)
+        if (rev > fs->watch->ranges[i].rev && rev > fs->watch->progress_rev)
+            return false;
+    return fs->watch->is_up;
+}
+
+void watch_await(struct fs *fs, int64_t rev)
+{
+    advance(&fs->watch->awaited_rev, rev);
+    watch_ask_progress(fs);
+}
+
 bool watch_has_heard(struct fs *fs, int64_t rev)
 {
     bool has = watch_is_at(fs, rev);
 
-    if (!has) {
-        advance(&fs->watch->awaited_rev, rev);
-        watch_ask_progress(fs);
-    }
+    if (!has)
+        watch_await(fs, rev);
     return has;
 }
 

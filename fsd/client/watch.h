@@ -22,7 +22,11 @@ bool fs_watch_is_up(const struct fs *fs);
 int64_t fs_watch_rev(const struct fs *fs);
 /* Returns whether the watch has reached rev, counting progress notifications. Always true for a user who cannot watch the mount. */
 bool watch_is_at(const struct fs *fs, int64_t rev);
-/* Returns watch_is_at(), and requests a progress notification if that is false. */
+/* Works like watch_is_at(), but also for changes of only a mode or an owner. On etcd, that takes a progress notification. */
+bool watch_is_at_with_attributes(const struct fs *fs, int64_t rev);
+/* Requests a progress notification, and notifies the subscribers' on_caught_up until the watch has reached rev. */
+void watch_await(struct fs *fs, int64_t rev);
+/* Returns watch_is_at(), and calls watch_await() if that is false. */
 bool watch_has_heard(struct fs *fs, int64_t rev);
 /* Requests a progress notification. */
 void watch_ask_progress(struct fs *fs);

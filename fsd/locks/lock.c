@@ -191,11 +191,21 @@ static bool is_watched(const struct fs *fs, const struct ino *i)
     return i->view->local && !fs->store->is_limited && (named->known || PLANTED(lock_trusts_dropped_value));
 }
 
+/* Returns whether the watch has brought the last holder's changes, and requests progress otherwise. */
+static bool has_earlier_events(const struct lock *l)
+{
+    int64_t rev = PLANTED(lock_before_watch) ? 0 : l->fence.granted_rev;
+
+    if (watch_is_at_with_attributes(l->all->fs, rev))
+        return true;
+    watch_await(l->all->fs, rev);
+    return false;
+}
+
 static void finish_grant(void *arg)
 {
     struct lock *l = arg;
     struct fs *fs = l->all->fs;
-    int64_t awaited_rev = PLANTED(lock_before_watch) ? 0 : l->fence.granted_rev;
 
     if (l->lease != l->all->lease) {
         lock_request(l); /* the session ended meanwhile */
@@ -205,7 +215,7 @@ static void finish_grant(void *arg)
         lock_schedule(l, finish_grant, RETRY_NS);
         return;
     }
-    if (!history_is_verified(fs) || !watch_has_heard(fs, awaited_rev) || !catch_up_has_invalidated(fs, fs->teller.last)) {
+    if (!history_is_verified(fs) || !has_earlier_events(l) || !catch_up_has_invalidated(fs, fs->teller.last)) {
         lock_schedule(l, finish_grant, POLL_NS);
         return;
     }
@@ -234,7 +244,7 @@ void lock_wake_granted(struct fs *fs)
 
     TAILQ_FOREACH (l, &fs->locks->list, link) {
         bool is_paused = l->state == LOCK_GRANTED && l->timer.heap_slot;
-        if (is_paused && watch_is_at(fs, l->fence.granted_rev))
+        if (is_paused && watch_is_at_with_attributes(fs, l->fence.granted_rev))
             lock_schedule(l, finish_grant, 0);
     }
 }

@@ -7,6 +7,8 @@
  * on every new connection.
  */
 #include "fsd/client/history.h"
+#include "fsd/client/store.h"
+#include "fsd/client/watch.h"
 #include "fsd/locks/lock.h"
 
 #include "common/cleanup.h"
@@ -158,7 +160,15 @@ static void on_restore(struct fs *fs)
     }
 }
 
+/* A grant may need a progress notification although nothing is written any more. See watch_is_at_with_attributes(). */
+static void on_open(struct fs *fs)
+{
+    if (!fs->store->reports_sizes && !TAILQ_EMPTY(&fs->locks->list))
+        watch_require_progress(fs);
+}
+
 const struct subscriber locks_subscriber = {
+    .on_open = on_open,
     .on_caught_up = lock_wake_granted,
     .on_restore = on_restore,
     .on_history_known = on_history_known,

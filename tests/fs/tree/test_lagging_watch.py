@@ -116,6 +116,35 @@ def test_on_etcd_the_last_holders_write_has_a_new_time(etcd_cluster, mount_on, c
         here.stop()
 
 
+@pytest.mark.full
+def test_on_etcd_a_holder_sees_the_last_holders_chmod(etcd_cluster, mount_on):
+    """Only the watch of the attributes reports a chmod, and it can lag behind that of the files."""
+    with HalfWatch(etcd_cluster.leader().client_port) as link, one_thread() as waiter:
+        here, there = mount_on(None, "allow_other", source=link.url), mount_on(etcd_cluster.leader())
+        sh("echo 1 >f; touch lock", cwd=there.path)
+        here.wait_idle()
+
+        def mode_under_lock():
+            fcntl.flock(mine, fcntl.LOCK_EX)
+            return mode_of(here.at("f"))
+
+        with open(here.at("lock"), "a") as mine:
+            assert mode_of(here.at("f")) != 0o600
+            link.passes = "content"
+            sh("flock lock chmod 600 f", cwd=there.path)
+            mode = waiter.submit(mode_under_lock)
+            wait_until("the granted lock waits for the watch", lambda: link.dropped_progress > 1)
+            write(there.at("later"), b"x")
+            wait_until("the watch of the files has passed the grant", lambda: os.path.exists(here.at("later")) and link.passed_events)
+            dropped = link.dropped_progress
+            wait_until("the lock is held, or still waits", lambda: mode.done() or link.dropped_progress > dropped + 20)
+            link.passes = None
+            link.cut()
+            assert mode.result() == 0o600
+            fcntl.flock(mine, fcntl.LOCK_UN)
+        here.stop()
+
+
 def test_a_file_that_is_overwritten_during_its_rename_has_the_new_size(alone, other, mount_on, clock):
     sh("echo first >old; touch new", cwd=other.path)
     with contextlib.closing(CountingProxy(alone.client_port, clock)) as link, one_thread() as mover:
