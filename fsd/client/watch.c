@@ -228,14 +228,17 @@ bool watch_is_at(const struct fs *fs, int64_t rev)
     return fs->watch->is_up && (rev <= fs_watch_rev(fs) || rev <= fs->watch->progress_rev);
 }
 
-bool watch_is_at_with_attributes(const struct fs *fs, int64_t rev)
+/* The watches of a resumed stream catch up one by one. After a progress notification, their events come in the order of the revisions. */
+static bool attributes_may_lag(const struct fs *fs)
 {
     if (fs->store->reports_sizes || fs->store->is_limited) /* raftd repeats attribute events on the watch of the files */
-        return watch_is_at(fs, rev);
-    for (unsigned i = 0; i < fs->watch->count; i++)
-        if (rev > fs->watch->ranges[i].rev && rev > fs->watch->progress_rev)
-            return false;
-    return fs->watch->is_up;
+        return false;
+    return !fs->watch->is_new && !fs->watch->progress_rev;
+}
+
+bool watch_is_at_with_attributes(const struct fs *fs, int64_t rev)
+{
+    return !attributes_may_lag(fs) && watch_is_at(fs, rev);
 }
 
 void watch_await(struct fs *fs, int64_t rev)

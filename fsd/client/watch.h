@@ -22,7 +22,7 @@ bool fs_watch_is_up(const struct fs *fs);
 int64_t fs_watch_rev(const struct fs *fs);
 /* Returns whether the watch has reached rev, counting progress notifications. Always true for a user who cannot watch the mount. */
 bool watch_is_at(const struct fs *fs, int64_t rev);
-/* Works like watch_is_at(), but also for changes of only a mode or an owner. On etcd, that takes a progress notification. */
+/* Works like watch_is_at(), but also for changes of only a mode or an owner. On etcd, a resumed stream needs progress first. */
 bool watch_is_at_with_attributes(const struct fs *fs, int64_t rev);
 /* Requests a progress notification, and notifies the subscribers' on_caught_up until the watch has reached rev. */
 void watch_await(struct fs *fs, int64_t rev);

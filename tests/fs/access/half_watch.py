@@ -4,7 +4,7 @@
 import h2c
 from gateway import Gateway
 
-WATCH_ID, EVENTS = 2, 11  # fields of WatchResponse
+WATCH_ID, CREATED, EVENTS = 2, 3, 11  # fields of WatchResponse
 
 
 class HalfWatch(Gateway):
@@ -13,7 +13,14 @@ class HalfWatch(Gateway):
     passes = None
     passed_events = 0
     dropped_progress = 0
+    _passes_creation = False
     _watch = None  # the ID of its HTTP/2 stream
+
+    def resume_with(self, passes):
+        """Cuts the connection, and filters the next watch from its start."""
+        self._watch, self._passes_creation = None, True
+        self.passes = passes
+        self.cut()
 
     def _forward_responses(self, client, server, lock, lost):
         unsent = b""
@@ -26,6 +33,10 @@ class HalfWatch(Gateway):
             while len(unsent) >= (size := 5 + int.from_bytes(unsent[1:5], "big")):
                 message, unsent = unsent[:size], unsent[size:]
                 fields = h2c.parse(message[5:])
+                if CREATED in fields and self._passes_creation:
+                    with lock:
+                        client.sendall(size.to_bytes(3, "big") + head[3:] + message)
+                    continue
                 self.dropped_progress += EVENTS not in fields
                 if EVENTS in fields and self.passes == ("attributes" if WATCH_ID in fields else "content"):
                     with lock:

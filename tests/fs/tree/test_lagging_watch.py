@@ -117,8 +117,8 @@ def test_on_etcd_the_last_holders_write_has_a_new_time(etcd_cluster, mount_on, c
 
 
 @pytest.mark.full
-def test_on_etcd_a_holder_sees_the_last_holders_chmod(etcd_cluster, mount_on):
-    """Only the watch of the attributes reports a chmod, and it can lag behind that of the files."""
+def test_on_etcd_a_holder_sees_the_last_holders_chmod_after_a_reconnection(etcd_cluster, mount_on):
+    """Only the watch of the attributes reports a chmod, and it can catch up later than that of the files."""
     with HalfWatch(etcd_cluster.leader().client_port) as link, one_thread() as waiter:
         here, there = mount_on(None, "allow_other", source=link.url), mount_on(etcd_cluster.leader())
         sh("echo 1 >f; touch lock", cwd=there.path)
@@ -130,10 +130,10 @@ def test_on_etcd_a_holder_sees_the_last_holders_chmod(etcd_cluster, mount_on):
 
         with open(here.at("lock"), "a") as mine:
             assert mode_of(here.at("f")) != 0o600
-            link.passes = "content"
+            link.resume_with("content")
             sh("flock lock chmod 600 f", cwd=there.path)
             mode = waiter.submit(mode_under_lock)
-            wait_until("the granted lock waits for the watch", lambda: link.dropped_progress > 1)
+            wait_until("the granted lock waits for the watch", lambda: link.dropped_progress > 20)
             write(there.at("later"), b"x")
             wait_until("the watch of the files has passed the grant", lambda: os.path.exists(here.at("later")) and link.passed_events)
             dropped = link.dropped_progress
