@@ -106,6 +106,7 @@ def check_expired_entries(a, b):
     for machine in a, b:
         machine.run("systemctl start mnt-raftfs.mount")
     wait_listed(a, "a b")
+    a.run("raftctl rollout /services/web --wait")  # that may have been the last list, with one of a single entry still to come
     a.wait_for("raftctl status | grep ^OK")
 
 
