@@ -319,15 +319,16 @@ def run_readers(script, path, count):
 
 @pytest.mark.full
 @pytest.mark.parametrize("options", ["rw", "inotify"])
-def test_a_growing_file_is_mapped(raftfs, store, prefix, there, options):
+def test_a_growing_file_is_mapped(raftfs, store, prefix, options):
     def grow():
         for _ in range(50):
             append(there.at("log"), 400 * LINE)
         sh("echo >new; mv new log", cwd=there.path)
 
-    write(there.at("log"), LINE)
-    with mount_for_readers(raftfs, store, f"prefix={prefix}", options) as mount, meanwhile(grow):
-        run_readers(MAP_OFTEN, mount.at("log"), tiers.size(1000, 10000))
+    with mount_for_readers(raftfs, store, f"prefix={prefix}") as there:
+        write(there.at("log"), LINE)
+        with mount_for_readers(raftfs, store, f"prefix={prefix}", options) as mount, meanwhile(grow):
+            run_readers(MAP_OFTEN, mount.at("log"), tiers.size(1000, 10000))
 
 
 @pytest.mark.parametrize("has_pids", [True, pytest.param(False, marks=pytest.mark.skipif(os.geteuid() != 0, reason="needs root"))])
