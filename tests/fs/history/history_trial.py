@@ -46,6 +46,7 @@ CONVERGENCE_SECONDS = 30  # of an idle mount; the kernel remembers an absent nam
 SHOWN_OBJECTIONS = 2  # of each kind
 INIT_OPTIONS = ["_netdev", "nofail", "allow_other", "wait=86400"]  # of raftctl init, without TLS
 SOON = ["delayed-invalidations"]
+SIGNS_OF_A_LOST_LOCK = ["mount.lock_lost", "the lease or lock has expired"]  # the store can refuse a write before the mount notices
 IS_ROOT = os.geteuid() == 0
 EMPTY_LISTING = Tolerance("history: a directory that is removed after its open lists nothing, as on a disk")
 STALE_NAME = Tolerance("history: a call fails with ESTALE while a directory of its path is replaced")
@@ -375,11 +376,12 @@ class Trial(contextlib.ExitStack):
         for objection in writers.objections(self._history, writes, log):
             self._objections["the writers", objection.partition(":")[0]].append(objection)
         for error in failures.keys() - self._expected_errors():
-            self._objections["the writers", error].append(f"a call failed with {error}")
+            paths = sorted({write.path for write in writes if write.error == error})
+            self._objections["the writers", error].append(f"a call failed with {error} in a write of {paths}")
 
     def _expected_errors(self):
         """A cut or an election hides a write's outcome. On an overloaded machine, a cut can outlast the lease of a mount's locks."""
-        has_lost_locks = any("mount.lock_lost" in observer.mount.log() for observer in self._observers)
+        has_lost_locks = any(sign in observer.mount.log() for observer in self._observers for sign in SIGNS_OF_A_LOST_LOCK)
         chances = {"ETIMEDOUT": self._has_faults or len(self._cluster.nodes) > 1, "ENOLCK": self._has_faults and has_lost_locks}
         return {error for error, is_possible in chances.items() if is_possible}
 
